@@ -16,12 +16,12 @@ import {
 import * as ProcessCluster from "../support/ProcessCluster.ts"
 
 describe.each(["a5a18446", "ccd49257", "ee37e600", "9f9640bb"])(
-  "the release %s",
+  "the earlier release %s",
   async (commit) => {
     const program = await ReleasedPrograms.commandOf(commit)
 
     it.live(
-      "serves a directory whose move to a database has begun, with a clean audit",
+      "serves a data directory whose move to a database the current release began and abandoned, and its audit passes",
       (context) =>
         Effect.gen(function* () {
           if (program === undefined)

@@ -9,49 +9,53 @@ import * as Process from "../support/ProcessSealog.ts"
 const commit = "0986e36b"
 const program = await ReleasedPrograms.commandOf(commit)
 
-it.live(`\`check\` finds no problem in a cluster with a member of ${commit}`, (context) =>
-  Effect.gen(function* () {
-    if (program === undefined)
-      return context.skip(`no history here, reason: ${commit} is not in it`)
-    const places = yield* ProcessCluster.places(3)
-    const [first, old] = [places[0]!, places[2]!]
-    const flags = [
-      ...ProcessCluster.bootstrapFlags(places),
-      "--kek-file",
-      (yield* Process.fresh).kekFile
-    ]
-    const nodes = yield* Effect.forEach(
-      places,
-      (place) => ProcessCluster.serveAt(place, flags, place === old ? { program } : {}),
-      { concurrency: 3 }
-    )
-    const atFirst = ProcessCluster.socketOf(first)
-    const run = (...line: Array<string>) => Process.succeed(...line, ...atFirst)
-    const jsonOf = (command: string) =>
-      Effect.map(Process.sealog(command, "--json", ...atFirst), ({ stdout }) => JSON.parse(stdout))
-    const results = Effect.gen(function* () {
-      const isAway = ({ isReachable }: { isReachable: boolean }) => !isReachable
-      while ((yield* jsonOf("status")).members.some(isAway)) yield* Effect.sleep(200)
-      const { members }: ClusterCheck = yield* jsonOf("check")
-      return members.map(({ reason, result }) => reason ?? result)
+it.live(
+  `\`check\` finds no problem in a cluster in which one member runs release ${commit}`,
+  (context) =>
+    Effect.gen(function* () {
+      if (program === undefined)
+        return context.skip(`no history here, reason: ${commit} is not in it`)
+      const places = yield* ProcessCluster.places(3)
+      const [first, old] = [places[0]!, places[2]!]
+      const flags = [
+        ...ProcessCluster.bootstrapFlags(places),
+        "--kek-file",
+        (yield* Process.fresh).kekFile
+      ]
+      const nodes = yield* Effect.forEach(
+        places,
+        (place) => ProcessCluster.serveAt(place, flags, place === old ? { program } : {}),
+        { concurrency: 3 }
+      )
+      const atFirst = ProcessCluster.socketOf(first)
+      const run = (...line: Array<string>) => Process.succeed(...line, ...atFirst)
+      const jsonOf = (command: string) =>
+        Effect.map(Process.sealog(command, "--json", ...atFirst), ({ stdout }) =>
+          JSON.parse(stdout)
+        )
+      const results = Effect.gen(function* () {
+        const isAway = ({ isReachable }: { isReachable: boolean }) => !isReachable
+        while ((yield* jsonOf("status")).members.some(isAway)) yield* Effect.sleep(200)
+        const { members }: ClusterCheck = yield* jsonOf("check")
+        return members.map(({ reason, result }) => reason ?? result)
+      })
+
+      yield* ProcessCluster.put(places, "first", "without a history")
+      yield* run("kv", "history", "8")
+      yield* run("lease", "grant", "600")
+      yield* run("kv", "put", "a", "in plaintext")
+      yield* run("encryption", "enable", "--yes")
+      yield* run("kv", "put", "b", "encrypted")
+      yield* run("kv", "delete", "a")
+      expect(yield* results).toEqual(["clean", "clean", expect.stringContaining("earlier release")])
+      const refusal = yield* Process.sealog("check", "--json", ...ProcessCluster.socketOf(old))
+      expect([refusal.code, JSON.parse(refusal.stdout).error]).toEqual([1, "CheckUnavailable"])
+
+      nodes[2]!.kill("SIGTERM")
+      yield* nodes[2]!.end
+      yield* ProcessCluster.serveAt(old, flags)
+      expect(yield* results).toEqual(["clean", "clean", "clean"])
     })
-
-    yield* ProcessCluster.put(places, "first", "without a history")
-    yield* run("kv", "history", "8")
-    yield* run("lease", "grant", "600")
-    yield* run("kv", "put", "a", "in plaintext")
-    yield* run("encryption", "enable", "--yes")
-    yield* run("kv", "put", "b", "encrypted")
-    yield* run("kv", "delete", "a")
-    expect(yield* results).toEqual(["clean", "clean", expect.stringContaining("earlier release")])
-    const refusal = yield* Process.sealog("check", "--json", ...ProcessCluster.socketOf(old))
-    expect([refusal.code, JSON.parse(refusal.stdout).error]).toEqual([1, "CheckUnavailable"])
-
-    nodes[2]!.kill("SIGTERM")
-    yield* nodes[2]!.end
-    yield* ProcessCluster.serveAt(old, flags)
-    expect(yield* results).toEqual(["clean", "clean", "clean"])
-  })
 )
 
 it.live(

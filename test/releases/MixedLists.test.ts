@@ -15,7 +15,7 @@ const missing = `no history here, reason: ${commit} is not in it`
 const fill = Kv.txn({ onSuccess: [KvOperation.put("a", "1"), KvOperation.put("b", "2")] })
 
 it.live(
-  "a node of 1.4.0 serves ascending pages, and every client fails if it asks that node for reverse order",
+  "a node of 1.4.0 serves ascending range reads, and every client fails if it asks that node for reverse order",
   (context) =>
     Effect.gen(function* () {
       if (program === undefined) return context.skip(missing)
@@ -54,12 +54,14 @@ it.live(
     })
 )
 
-it.live("a client of 1.4.0 reads the pages of this release", (context) =>
-  Effect.gen(function* () {
-    if (program === undefined) return context.skip(missing)
-    const { address, node } = yield* servedNode
-    yield* Effect.provideContext(fill, node)
-    const line = `kv range --all --limit 1 --endpoint ${address}`.split(" ")
-    expect((yield* NodeProcess.runReleased(program, ...line)).stdout.trim()).toBe("a\t1\nb\t2")
-  })
+it.live(
+  "a client of 1.4.0 can page through a range read on a node of the current release",
+  (context) =>
+    Effect.gen(function* () {
+      if (program === undefined) return context.skip(missing)
+      const { address, node } = yield* servedNode
+      yield* Effect.provideContext(fill, node)
+      const line = `kv range --all --limit 1 --endpoint ${address}`.split(" ")
+      expect((yield* NodeProcess.runReleased(program, ...line)).stdout.trim()).toBe("a\t1\nb\t2")
+    })
 )

@@ -52,13 +52,13 @@ const node = (cwd: string, ...given: ReadonlyArray<string>) =>
     timeout: hangMillis
   })
 
-describe("programs of earlier releases", () => {
-  it("are all run here", () => {
+describe("the stored programs that were written for earlier releases", () => {
+  it("are all listed in this file's table of programs to run", () => {
     const programs = globSync("programs-*/{*,embedded/main}.ts", { cwd: import.meta.dirname })
     expect(programs.toSorted()).toEqual(released.map(({ program }) => program).toSorted())
   })
 
-  it("compile", () => {
+  it("compile against the current release", () => {
     const project = join(temporary(), "tsconfig.json")
     const compilerOptions = { typeRoots: [join(root, "node_modules/@types")] }
     const files = released.map(({ program }) => join(import.meta.dirname, program))
@@ -69,9 +69,12 @@ describe("programs of earlier releases", () => {
     expect({ status, stdout }).toEqual({ status: 0, stdout: "" })
   })
 
-  it.each(released)("run: $program", ({ exitCode = 0, prints, program }) => {
-    const { status, stderr, stdout } = node(temporary(), join(import.meta.dirname, program))
-    expect(status, stderr).toBe(exitCode)
-    expect(stdout).toMatch(prints)
-  })
+  it.each(released)(
+    "run against the current release with the expected output and exit code: $program",
+    ({ exitCode = 0, prints, program }) => {
+      const { status, stderr, stdout } = node(temporary(), join(import.meta.dirname, program))
+      expect(status, stderr).toBe(exitCode)
+      expect(stdout).toMatch(prints)
+    }
+  )
 })

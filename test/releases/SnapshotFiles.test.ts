@@ -22,7 +22,7 @@ const released = (...line: ReadonlyArray<string>) =>
 
 describe("a backup", () => {
   it.live(
-    "of cb64c79 restores, but with several KEK slots it needs --allow-unauthenticated until `rewrap` authenticates it",
+    "from release cb64c79 can be restored, but with several KEK slots it needs --allow-unauthenticated until `rewrap` authenticates it",
     (context) =>
       Effect.gen(function* () {
         if (program === undefined) return context.skip(missing)
@@ -76,7 +76,7 @@ describe("a backup", () => {
   )
 
   it.live(
-    "of a later level is reported as too new, not as damaged, by the command of cb64c79",
+    "of a newer format level is reported as too new, not as damaged, by release cb64c79",
     (context) =>
       Effect.gen(function* () {
         if (program === undefined) return context.skip(missing)
@@ -93,22 +93,24 @@ describe("a backup", () => {
       })
   )
 
-  it.live("of a cluster at level 9 is verified and restored by the command of cb64c79", (context) =>
-    Effect.gen(function* () {
-      if (program === undefined) return context.skip(missing)
-      const { all, fileOf, kek } = yield* ProcessCluster.setUp(2)
-      const [place, restored] = all as [ProcessCluster.Place, ProcessCluster.Place]
-      const file = fileOf("new")
-      const cluster = ["--endpoint", place.listen]
-      yield* ProcessCluster.serveAt(place, kek, NodeProcess.atLevel(Level.commonToPinned))
-      yield* succeed("encryption", "enable-storage-envelope", ...cluster)
-      yield* succeed("kv", "put", "k", "v", ...cluster)
-      yield* succeed("snapshot", "save", "--out", file, ...cluster)
-      yield* released("snapshot", "verify", file, ...kek)
-      const into = ["--data-dir", restored.directory, "--name", restored.nodeName]
-      yield* released("snapshot", "restore", file, ...into, ...kek)
-      yield* ProcessCluster.serveAt(restored, kek, { program })
-      assert.strictEqual(yield* ProcessCluster.get(restored, "k"), "v")
-    })
+  it.live(
+    "of a cluster at format level 9 can be verified and restored by release cb64c79",
+    (context) =>
+      Effect.gen(function* () {
+        if (program === undefined) return context.skip(missing)
+        const { all, fileOf, kek } = yield* ProcessCluster.setUp(2)
+        const [place, restored] = all as [ProcessCluster.Place, ProcessCluster.Place]
+        const file = fileOf("new")
+        const cluster = ["--endpoint", place.listen]
+        yield* ProcessCluster.serveAt(place, kek, NodeProcess.atLevel(Level.commonToPinned))
+        yield* succeed("encryption", "enable-storage-envelope", ...cluster)
+        yield* succeed("kv", "put", "k", "v", ...cluster)
+        yield* succeed("snapshot", "save", "--out", file, ...cluster)
+        yield* released("snapshot", "verify", file, ...kek)
+        const into = ["--data-dir", restored.directory, "--name", restored.nodeName]
+        yield* released("snapshot", "restore", file, ...into, ...kek)
+        yield* ProcessCluster.serveAt(restored, kek, { program })
+        assert.strictEqual(yield* ProcessCluster.get(restored, "k"), "v")
+      })
   )
 })

@@ -103,18 +103,18 @@ const sealNames = Effect.fnUntraced(function* (
   expect(showsNames(place, pairs)).toBe(false)
 })
 
-describe("`upgrade finish` and `encryption enable` seal the names", () => {
+describe("`upgrade finish` and `encryption enable`", () => {
   for (const release of releases.filter(
     (name) => name !== commit && !sealingNames.includes(name)
   )) {
-    it.live(`of a node that ${release} has stored`, () =>
+    it.live(`encrypt the key names in a data directory written by release ${release}`, () =>
       Effect.flatMap(storedNode(release), ({ kek, pairs, place }) => sealNames(place, kek, pairs))
     )
   }
 })
 
-describe("a snapshot file that e7b9fa7 has saved", () => {
-  it.live("is restored with sealed names", () =>
+describe("a snapshot file that release e7b9fa7 saved", () => {
+  it.live("is restored with its key names encrypted", () =>
     Effect.gen(function* () {
       const { kek, pairs, place, stored } = yield* storedNode("50f7301")
       const restored = { ...place, directory: join(stored, "restored") }
@@ -132,53 +132,57 @@ describe("a snapshot file that e7b9fa7 has saved", () => {
   )
 })
 
-describe(`a node that ${commit} has stored`, () => {
-  it.live("opens with that release after a scrub, until its upgrade is finished", (context) =>
-    Effect.gen(function* () {
-      if (program === undefined) return context.skip(missing)
-      const { kek, pairs, place } = yield* storedNode(commit)
-      const first = yield* serveAt(place, kek)
-      yield* putNew(place, pairs)
-      expect((yield* scrub(place, "--again")).stderr).not.toMatch(warning)
-      yield* stop(first, "SIGTERM")
+describe(`a data directory written by release ${commit}`, () => {
+  it.live(
+    "can still be opened by that release after the current release scrubs it, but not after `upgrade finish`",
+    (context) =>
+      Effect.gen(function* () {
+        if (program === undefined) return context.skip(missing)
+        const { kek, pairs, place } = yield* storedNode(commit)
+        const first = yield* serveAt(place, kek)
+        yield* putNew(place, pairs)
+        expect((yield* scrub(place, "--again")).stderr).not.toMatch(warning)
+        yield* stop(first, "SIGTERM")
 
-      // The earlier release goes to its own newest level, and leaves the node clean by its own audit.
-      const earlier = yield* serveAt(place, kek, { program })
-      yield* expectReadable(place, pairs)
-      for (const line of ["upgrade finish", "encryption enable --yes"]) {
-        const ended = yield* NodeProcess.runReleased(
-          program,
-          ...line.split(" "),
-          ...socketOf(place)
+        // The earlier release goes to its own newest level, and leaves the node clean by its own audit.
+        const earlier = yield* serveAt(place, kek, { program })
+        yield* expectReadable(place, pairs)
+        for (const line of ["upgrade finish", "encryption enable --yes"]) {
+          const ended = yield* NodeProcess.runReleased(
+            program,
+            ...line.split(" "),
+            ...socketOf(place)
+          )
+          expect(ended.code, ended.stderr).toBe(0)
+        }
+        yield* stop(earlier, "SIGTERM")
+
+        const node = yield* serveAt(place, kek)
+        const [before] = yield* audit(place, 0)
+        expect(before).toMatchObject({ names: { clearCount: pairs.size }, left: [] })
+        const needless = yield* scrub(place)
+        expect(needless.wereClean).toEqual([true])
+        expect(needless.stderr).not.toMatch(warning)
+        expect(showsNames(place, pairs)).toBe(true)
+
+        yield* finishUpgrade(place)
+        expect(yield* blamedForNames(place)).toEqual([place.nodeName])
+        const { stderr, wereClean } = yield* scrub(place)
+        expect(wereClean).toEqual([false])
+        expect(stderr).toMatch(
+          new RegExp(`${warning.source}.*needs at least \\d+ MiB.*done in`, "s")
         )
-        expect(ended.code, ended.stderr).toBe(0)
-      }
-      yield* stop(earlier, "SIGTERM")
+        expect(yield* audit(place, 0)).toMatchObject([{ names: { clearCount: 0 } }])
+        expect((yield* scrub(place)).wereClean).toEqual([true])
+        yield* stop(node, "SIGKILL")
+        expect(showsNames(place, pairs)).toBe(false)
 
-      const node = yield* serveAt(place, kek)
-      const [before] = yield* audit(place, 0)
-      expect(before).toMatchObject({ names: { clearCount: pairs.size }, left: [] })
-      const needless = yield* scrub(place)
-      expect(needless.wereClean).toEqual([true])
-      expect(needless.stderr).not.toMatch(warning)
-      expect(showsNames(place, pairs)).toBe(true)
-
-      yield* finishUpgrade(place)
-      expect(yield* blamedForNames(place)).toEqual([place.nodeName])
-      const { stderr, wereClean } = yield* scrub(place)
-      expect(wereClean).toEqual([false])
-      expect(stderr).toMatch(new RegExp(`${warning.source}.*needs at least \\d+ MiB.*done in`, "s"))
-      expect(yield* audit(place, 0)).toMatchObject([{ names: { clearCount: 0 } }])
-      expect((yield* scrub(place)).wereClean).toEqual([true])
-      yield* stop(node, "SIGKILL")
-      expect(showsNames(place, pairs)).toBe(false)
-
-      const refused = yield* (yield* ProcessCluster.startAt(place, kek, { program })).end
-      expect(refused).toMatchObject({ code: 1, stdout: "" })
-      expect(refused.stderr).toMatch(/FormatVersionUnknown/)
-      yield* serveAt(place, kek)
-      yield* expectReadable(place, pairs)
-    })
+        const refused = yield* (yield* ProcessCluster.startAt(place, kek, { program })).end
+        expect(refused).toMatchObject({ code: 1, stdout: "" })
+        expect(refused.stderr).toMatch(/FormatVersionUnknown/)
+        yield* serveAt(place, kek)
+        yield* expectReadable(place, pairs)
+      })
   )
 })
 
@@ -205,9 +209,9 @@ const leadAndCompact = Effect.fnUntraced(function* (leader: Place, pairs: Map<st
   expect(firstIndex).toBeGreaterThan(lastIndex + 2)
 })
 
-describe("a snapshot to a member", () => {
+describe("a snapshot that the leader sends to a member", () => {
   it.live(
-    "is stored with plaintext key names while the cluster runs two releases, and with sealed names from level 11",
+    "is stored with plaintext key names while the cluster runs two releases, and with sealed names from format level 11",
     (context) =>
       Effect.gen(function* () {
         if (program === undefined) return context.skip(missing)

@@ -59,10 +59,12 @@ const useTables = Effect.gen(function* () {
   }
 })
 
-it.live("the tables of cb64c79 open whole, accept writes, and can be sealed", (context) =>
-  Effect.gen(function* () {
-    context.skip(Postgres.missing !== undefined, Postgres.missing)
-    const url = Redacted.make(yield* Postgres.start({ hasStandby: false }))
-    yield* Effect.provide(useTables, PgClient.layer({ url }))
-  }).pipe(Effect.scoped, Effect.provideService(References.MinimumLogLevel, "None"))
+it.live(
+  "a shared log that release cb64c79 wrote to PostgreSQL opens with all its data, accepts writes, and can be encrypted",
+  (context) =>
+    Effect.gen(function* () {
+      context.skip(Postgres.missing !== undefined, Postgres.missing)
+      const url = Redacted.make(yield* Postgres.start({ hasStandby: false }))
+      yield* Effect.provide(useTables, PgClient.layer({ url }))
+    }).pipe(Effect.scoped, Effect.provideService(References.MinimumLogLevel, "None"))
 )
