@@ -30,7 +30,7 @@ describe("the queue of a client's calls", () => {
     expect(frames).toEqual(["x", "l", "s", "m", ""])
   })
 
-  it("is bounded except for a single large call, and frees a withdrawn call's room", () => {
+  it("limits the count and bytes of waiting calls, admits an oversized call only when empty, and has space again after a call is withdrawn", () => {
     const queue = new CallQueue<ReturnType<typeof call>>()
     expect(queue.hasRoomFor(2 * bounds.bytes)).toBe(true)
     const large = call("l", { bytes: bounds.bytes })

@@ -14,7 +14,7 @@ const ofTheWay = [
 ]
 
 describe("a connection failure, as a client reports it", () => {
-  it("keeps its cause, and whether the write may have been applied", () => {
+  it("keeps its cause for a write, and still says whether that write may have been applied", () => {
     for (const failure of ofTheWay) {
       const reported = ClientFailure.ofWrite(failure)
       expect(FailureMeaning.of(reported).write).toBe(FailureMeaning.of(failure).write)
@@ -26,13 +26,13 @@ describe("a connection failure, as a client reports it", () => {
     for (const failure of ofTheWay) expect(ClientFailure.ofQuestion(failure)._tag).toBe("NotLeader")
   })
 
-  it("does not blame the leadership of a node that it never reached", () => {
+  it("keeps the message of EndpointUnreachable, instead of saying that the unreachable node is not the leader", () => {
     const failure = new Errors.EndpointUnreachable(at)
     expect(ClientFailure.ofWrite(failure).message).toBe(failure.message)
     expect(ClientFailure.ofQuestion(failure).message).toBe(failure.message)
   })
 
-  it("is shortened by `causeOf` to what happened, so that an error that quotes it does not repeat its advice", () => {
+  it("is shortened by `causeOf` to its cause, without the advice to the user, so that another error can quote it", () => {
     const failures = [
       new Errors.ConnectionLost({ endpoint: "/a; b/SOCKET", cause: "cut" }),
       new Errors.WriteOutcomeUnknown({ afterMillis: 5, cause: "cut" }),
@@ -49,7 +49,7 @@ describe("a connection failure, as a client reports it", () => {
     ])
   })
 
-  it("is distinguished from a node's refusal, which stays unchanged", () => {
+  it("is not confused with an error that the node returned, such as SpaceLow, which reaches the caller unchanged", () => {
     const refusal = new SpaceLow({ freeBytes: 1, freeBytesMin: 2 })
     expect(ClientFailure.ofWrite(refusal)).toBe(refusal)
     expect(ClientFailure.ofQuestion(refusal)).toBe(refusal)

@@ -16,9 +16,9 @@ const clientAt = (address: string) =>
     Context.get(client, ClusterOperations)
   )
 
-describe("the operations of a cluster", () => {
+describe("a client's `ClusterOperations` service", () => {
   it.live(
-    "each have a client method, except those that only members call or that another service provides",
+    "has a method for every RPC operation, except those that only members call or that another service provides",
     () =>
       Effect.gen(function* () {
         const { address } = yield* servedNode
@@ -37,35 +37,39 @@ describe("the operations of a cluster", () => {
       })
   )
 
-  it.live("return their results and typed refusals", () =>
-    Effect.gen(function* () {
-      const { address } = yield* servedNode
-      const cluster = yield* clientAt(address)
-      const status = yield* cluster.adminStatus()
-      const audit = yield* cluster.clusterAudit()
-      expect(audit.members.map(({ id }) => id)).toEqual([status.memberId])
-      expect(yield* cluster.accessList()).toEqual([])
-      const unknown = yield* Effect.flip(cluster.retireDek({ keyId: 99 as never }))
-      expect(unknown._tag).toBe("DekUnknown")
-      const refused = yield* Effect.flip(cluster.memberAccept({ nodeName: status.nodeName }))
-      expect(refused._tag).toBe("AccessDenied")
-      const grant = { name: "app", role: "read", prefix: new Uint8Array() } as const
-      const pin = "ab".repeat(32) as Pin
-      const noKeys = yield* Effect.flip(cluster.accessAdd({ ...grant, pin }))
-      expect(noKeys._tag).toBe("AccessRefused")
-    })
+  it.live(
+    "returns a node's results for administrative calls, and typed errors for calls that the node refuses",
+    () =>
+      Effect.gen(function* () {
+        const { address } = yield* servedNode
+        const cluster = yield* clientAt(address)
+        const status = yield* cluster.adminStatus()
+        const audit = yield* cluster.clusterAudit()
+        expect(audit.members.map(({ id }) => id)).toEqual([status.memberId])
+        expect(yield* cluster.accessList()).toEqual([])
+        const unknown = yield* Effect.flip(cluster.retireDek({ keyId: 99 as never }))
+        expect(unknown._tag).toBe("DekUnknown")
+        const refused = yield* Effect.flip(cluster.memberAccept({ nodeName: status.nodeName }))
+        expect(refused._tag).toBe("AccessDenied")
+        const grant = { name: "app", role: "read", prefix: new Uint8Array() } as const
+        const pin = "ab".repeat(32) as Pin
+        const noKeys = yield* Effect.flip(cluster.accessAdd({ ...grant, pin }))
+        expect(noKeys._tag).toBe("AccessRefused")
+      })
   )
 
-  it.live("save a snapshot as a stream that ends", () =>
-    Effect.gen(function* () {
-      const { address } = yield* servedNode
-      const cluster = yield* clientAt(address)
-      const pieces = yield* Stream.runCollect(cluster.snapshotSave)
-      const reader = new SnapshotFileReader()
-      for (const piece of pieces) reader.push(piece)
-      expect((yield* Effect.fromResult(reader.head()))?.clusterId).toBe(
-        (yield* cluster.adminStatus()).clusterId
-      )
-    })
+  it.live(
+    "returns a finite stream from `snapshotSave`, which holds a snapshot file of that cluster",
+    () =>
+      Effect.gen(function* () {
+        const { address } = yield* servedNode
+        const cluster = yield* clientAt(address)
+        const pieces = yield* Stream.runCollect(cluster.snapshotSave)
+        const reader = new SnapshotFileReader()
+        for (const piece of pieces) reader.push(piece)
+        expect((yield* Effect.fromResult(reader.head()))?.clusterId).toBe(
+          (yield* cluster.adminStatus()).clusterId
+        )
+      })
   )
 })

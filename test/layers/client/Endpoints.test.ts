@@ -33,28 +33,32 @@ const gone = Effect.gen(function* () {
   return at
 })
 
-describe("a client of several nodes", () => {
-  it.live("connects to the first that answers, and says so if none does", () =>
-    Effect.gen(function* () {
-      const dead = yield* gone
-      const client = yield* PlainClient.connect([dead, yield* serve(counting().script)])
-      assert.deepStrictEqual(yield* client.put("k", "v"), { revision: 1 })
-      const failure = yield* Effect.flip(PlainClient.connect([dead, yield* gone]))
-      assert.instanceOf(failure, EndpointUnreachable)
-      assert.match(failure.message, /127\.0\.0\.1:\d+, 127\.0\.0\.1:\d+ \(.*ECONNREFUSED/)
-    })
+describe("a client with a list of node endpoints", () => {
+  it.live(
+    "connects to the first node that answers, and fails with EndpointUnreachable if no node answers",
+    () =>
+      Effect.gen(function* () {
+        const dead = yield* gone
+        const client = yield* PlainClient.connect([dead, yield* serve(counting().script)])
+        assert.deepStrictEqual(yield* client.put("k", "v"), { revision: 1 })
+        const failure = yield* Effect.flip(PlainClient.connect([dead, yield* gone]))
+        assert.instanceOf(failure, EndpointUnreachable)
+        assert.match(failure.message, /127\.0\.0\.1:\d+, 127\.0\.0\.1:\d+ \(.*ECONNREFUSED/)
+      })
   )
 
-  it.live("goes on with reads at another node when its own is dead", () =>
-    Effect.gen(function* () {
-      const first = yield* proxy(yield* serve(counting().script))
-      const second = yield* serve(counting().script)
-      const client = yield* PlainClient.connect([first.endpoint, second])
-      yield* client.put("only", "at the first")
-      yield* first.close
-      assert.isUndefined(yield* client.get("only"), "answered by the second")
-      assert.deepStrictEqual(yield* client.put("k", "v"), { revision: 1 })
-    })
+  it.live(
+    "continues to read and write at another node after the node that it was using goes down",
+    () =>
+      Effect.gen(function* () {
+        const first = yield* proxy(yield* serve(counting().script))
+        const second = yield* serve(counting().script)
+        const client = yield* PlainClient.connect([first.endpoint, second])
+        yield* client.put("only", "at the first")
+        yield* first.close
+        assert.isUndefined(yield* client.get("only"), "answered by the second")
+        assert.deepStrictEqual(yield* client.put("k", "v"), { revision: 1 })
+      })
   )
 
   it.live(
@@ -125,29 +129,31 @@ describe("a client of several nodes", () => {
     })
   )
 
-  it.live("moves on from a node that says it is stopping", () =>
-    Effect.gen(function* () {
-      const started = yield* Deferred.make<void>()
-      const gate = yield* Deferred.make<void>()
-      const stops = counting(
-        Effect.andThen(Deferred.succeed(started, undefined), Deferred.await(gate))
-      )
-      const scope = yield* Scope.make()
-      const first = yield* Scope.provide(serve(stops.script), scope)
-      const client = yield* PlainClient.connect([first, yield* serve(counting().script)])
-      const writing = yield* Effect.forkChild(client.put("k", "v"), { startImmediately: true })
-      yield* Deferred.await(started)
-      const stopping = yield* Effect.forkChild(Scope.close(scope, Exit.void), {
-        startImmediately: true
+  it.live(
+    "sends new requests to another node once its node is shutting down, and still gets the answer to a write in progress",
+    () =>
+      Effect.gen(function* () {
+        const started = yield* Deferred.make<void>()
+        const gate = yield* Deferred.make<void>()
+        const stops = counting(
+          Effect.andThen(Deferred.succeed(started, undefined), Deferred.await(gate))
+        )
+        const scope = yield* Scope.make()
+        const first = yield* Scope.provide(serve(stops.script), scope)
+        const client = yield* PlainClient.connect([first, yield* serve(counting().script)])
+        const writing = yield* Effect.forkChild(client.put("k", "v"), { startImmediately: true })
+        yield* Deferred.await(started)
+        const stopping = yield* Effect.forkChild(Scope.close(scope, Exit.void), {
+          startImmediately: true
+        })
+        assert.isUndefined(yield* client.get("k"))
+        yield* Deferred.succeed(gate, undefined)
+        assert.deepStrictEqual(yield* Fiber.join(writing), { revision: 1 }, "begun, so answered")
+        yield* Fiber.join(stopping)
       })
-      assert.isUndefined(yield* client.get("k"))
-      yield* Deferred.succeed(gate, undefined)
-      assert.deepStrictEqual(yield* Fiber.join(writing), { revision: 1 }, "begun, so answered")
-      yield* Fiber.join(stopping)
-    })
   )
 
-  it.live("gives up at its deadline", () =>
+  it.live("fails a read with EndpointUnreachable at its deadline if all nodes are down", () =>
     Effect.gen(function* () {
       const first = yield* proxy(yield* serve(counting().script))
       const second = yield* gone
@@ -160,14 +166,16 @@ describe("a client of several nodes", () => {
     })
   )
 
-  it.live("does not retry if it has only one endpoint", () =>
-    Effect.gen(function* () {
-      const lost = counting(Effect.fail(new NotLeader({ leader: undefined })))
-      const at = yield* serve(lost.script, { proposalTimeoutMillis: 0 })
-      const client = yield* PlainClient.connect(at)
-      assert.instanceOf(yield* Effect.flip(client.put("k", "v")), NotLeader)
-      assert.strictEqual(lost.writes, 1)
-    })
+  it.live(
+    "does not retry a write that fails with NotLeader if the list has only one endpoint",
+    () =>
+      Effect.gen(function* () {
+        const lost = counting(Effect.fail(new NotLeader({ leader: undefined })))
+        const at = yield* serve(lost.script, { proposalTimeoutMillis: 0 })
+        const client = yield* PlainClient.connect(at)
+        assert.instanceOf(yield* Effect.flip(client.put("k", "v")), NotLeader)
+        assert.strictEqual(lost.writes, 1)
+      })
   )
 })
 
@@ -192,7 +200,7 @@ const within = Effect.fnUntraced(function* <A, E, R>(
   return yield* Fiber.join(asking)
 })
 
-describe("a client of nodes of which one is frozen", () => {
+describe("a client whose first node is frozen (accepts connections, but never answers)", () => {
   /** Starts two nodes on the real clock. The first is behind a proxy that can be frozen. */
   const two = Effect.gen(function* () {
     const [node, other] = [counting(), counting()]
@@ -201,7 +209,7 @@ describe("a client of nodes of which one is frozen", () => {
     return { first, endpoints, writes: () => [node.writes, other.writes] }
   })
 
-  it.effect("reads and writes at the next one within a second", () =>
+  it.effect("reads and writes at the second node within a second", () =>
     Effect.gen(function* () {
       const { endpoints, first, writes } = yield* two
       yield* first.freeze
@@ -215,36 +223,40 @@ describe("a client of nodes of which one is frozen", () => {
     })
   )
 
-  it.effect("sends no write to a node that has frozen since its last answer", () =>
-    Effect.gen(function* () {
-      const { endpoints, first, writes } = yield* two
-      const client = yield* PlainClient.connect(endpoints)
-      yield* client.put("k", "at the first")
-      yield* first.freeze
-      yield* TestClock.adjust(1_000)
-      const written = yield* within(1_000, client.put("k", "v"))
-      assert.deepStrictEqual(written, { revision: 1 as never })
-      assert.deepStrictEqual(writes(), [1, 1])
-    })
-  )
-
-  it.effect("retries a pending read elsewhere, and fails a pending write as ConnectionLost", () =>
-    Effect.gen(function* () {
-      const { endpoints, first, writes } = yield* two
-      const client = yield* PlainClient.connect(endpoints)
-      yield* client.put("only", "at the first")
-      yield* first.freeze
-      const writing = yield* Effect.forkChild(Effect.flip(client.put("k", "v")), {
-        startImmediately: true
+  it.effect(
+    "sends a write only to the second node if the first node froze while the client was idle",
+    () =>
+      Effect.gen(function* () {
+        const { endpoints, first, writes } = yield* two
+        const client = yield* PlainClient.connect(endpoints)
+        yield* client.put("k", "at the first")
+        yield* first.freeze
+        yield* TestClock.adjust(1_000)
+        const written = yield* within(1_000, client.put("k", "v"))
+        assert.deepStrictEqual(written, { revision: 1 as never })
+        assert.deepStrictEqual(writes(), [1, 1])
       })
-      assert.isUndefined(yield* within(5_000, client.get("only")), "answered by the second")
-      assert.isUndefined(writing.pollUnsafe(), "it may still be answered")
-      assert.instanceOf(yield* within(10_000, Fiber.join(writing)), ConnectionLost)
-      assert.deepStrictEqual(writes(), [1, 0])
-    })
   )
 
-  it.effect("says that nothing was sent if none of them answers", () =>
+  it.effect(
+    "retries a pending read at the second node, and fails a pending write with ConnectionLost",
+    () =>
+      Effect.gen(function* () {
+        const { endpoints, first, writes } = yield* two
+        const client = yield* PlainClient.connect(endpoints)
+        yield* client.put("only", "at the first")
+        yield* first.freeze
+        const writing = yield* Effect.forkChild(Effect.flip(client.put("k", "v")), {
+          startImmediately: true
+        })
+        assert.isUndefined(yield* within(5_000, client.get("only")), "answered by the second")
+        assert.isUndefined(writing.pollUnsafe(), "it may still be answered")
+        assert.instanceOf(yield* within(10_000, Fiber.join(writing)), ConnectionLost)
+        assert.deepStrictEqual(writes(), [1, 0])
+      })
+  )
+
+  it.effect("fails to connect with EndpointUnreachable if its other endpoint is frozen too", () =>
     Effect.gen(function* () {
       const { first } = yield* two
       yield* first.freeze

@@ -25,7 +25,7 @@ const failureOf = (options: SealogClient.Options) =>
   Effect.flip(Effect.scoped(Layer.build(SealogClient.layer(options))))
 
 it.live(
-  "both `connect` and the manual's example for use in a server wait for a node that starts later",
+  "`connect`, and the manual's example of a client inside a server, both wait for a node that starts after the client",
   () =>
     Effect.gen(function* () {
       const socketPath = `${yield* temporaryDirectory}/SOCKET`
@@ -112,14 +112,19 @@ it.live.each(["closes", "resets"] as const)(
     })
 )
 
-it.live("without a deadline, a closed connection fails the client after one attempt", () =>
-  Effect.gen(function* () {
-    const { endpoints, sockets } = yield* forwarder(close)
-    const log = new LogLines()
-    const { message } = yield* Effect.provide(failureOf({ endpoints }), Logger.layer([log.logger]))
-    expect(message).toContain("may require an access file")
-    expect([sockets.length, log.all]).toEqual([1, []])
-  })
+it.live(
+  "a client without a deadline fails after one attempt if its first connection is closed",
+  () =>
+    Effect.gen(function* () {
+      const { endpoints, sockets } = yield* forwarder(close)
+      const log = new LogLines()
+      const { message } = yield* Effect.provide(
+        failureOf({ endpoints }),
+        Logger.layer([log.logger])
+      )
+      expect(message).toContain("may require an access file")
+      expect([sockets.length, log.all]).toEqual([1, []])
+    })
 )
 
 it.live(
@@ -146,7 +151,7 @@ it.effect.each([
   { causes: ["no answer: it was closed", "an error of a new kind"], isRetried: true },
   { causes: ["connect ECONNREFUSED", otherFingerprint], isRetried: false }
 ])(
-  "whether a first connection that fails with $causes is retried until the deadline: $isRetried",
+  "a client retries its first connection until the deadline, unless a fingerprint is wrong (causes: $causes, retried: $isRetried)",
   ({ causes, isRetried }) =>
     Effect.gen(function* () {
       let count = 0

@@ -22,38 +22,43 @@ const connected = Effect.gen(function* () {
 })
 
 describe("the gets of a client", () => {
-  it.live("are each answered with their own value, stale ones too", () =>
-    Effect.gen(function* () {
-      const { store } = yield* connected
-      const names = Array.from({ length: 2_500 }, (_, at) => `k${at}`)
-      yield* Effect.forEach(names, (name) => store.put(bytes(name), bytes(`v${name}`)), inTurn)
-      for (const stale of [false, true]) {
-        const requestedNames = [...names, "none"]
-        const entries = yield* Effect.forEach(
-          requestedNames,
-          (name) => store.get(bytes(name), { stale }),
-          inTurn
-        )
-        expect(entries.map((each) => each && Buffer.from(each.value).toString())).toEqual([
-          ...names.map((name) => `v${name}`),
-          undefined
-        ])
-      }
-    })
+  it.live(
+    "each return the value of their own key when thousands run concurrently, as linearizable or as stale reads",
+    () =>
+      Effect.gen(function* () {
+        const { store } = yield* connected
+        const names = Array.from({ length: 2_500 }, (_, at) => `k${at}`)
+        yield* Effect.forEach(names, (name) => store.put(bytes(name), bytes(`v${name}`)), inTurn)
+        for (const stale of [false, true]) {
+          const requestedNames = [...names, "none"]
+          const entries = yield* Effect.forEach(
+            requestedNames,
+            (name) => store.get(bytes(name), { stale }),
+            inTurn
+          )
+          expect(entries.map((each) => each && Buffer.from(each.value).toString())).toEqual([
+            ...names.map((name) => `v${name}`),
+            undefined
+          ])
+        }
+      })
   )
 
-  it.live("are all answered where their values fill more than one message", () =>
-    Effect.gen(function* () {
-      const { store } = yield* connected
-      const names = Array.from({ length: 12 }, (_, at) => `k${at}`)
-      const valueOf = (at: number) => Buffer.alloc(Limits.valueBytesMax - at, at)
-      yield* Effect.forEach(names, (name, at) => store.put(bytes(name), valueOf(at)), inTurn)
-      const entries = yield* Effect.forEach(names, (name) => store.get(bytes(name)), inTurn)
-      for (const [at, each] of entries.entries()) expect(valueOf(at).equals(each!.value)).toBe(true)
-    })
+  it.live(
+    "all return their values, even if those values together do not fit into one response message",
+    () =>
+      Effect.gen(function* () {
+        const { store } = yield* connected
+        const names = Array.from({ length: 12 }, (_, at) => `k${at}`)
+        const valueOf = (at: number) => Buffer.alloc(Limits.valueBytesMax - at, at)
+        yield* Effect.forEach(names, (name, at) => store.put(bytes(name), valueOf(at)), inTurn)
+        const entries = yield* Effect.forEach(names, (name) => store.get(bytes(name)), inTurn)
+        for (const [at, each] of entries.entries())
+          expect(valueOf(at).equals(each!.value)).toBe(true)
+      })
   )
 
-  it.live("fail, and do not wait for ever, once their client has ended", () =>
+  it.live("fail instead of hanging after the client was closed, as puts do", () =>
     Effect.gen(function* () {
       const { scope, store } = yield* connected
       yield* Scope.close(scope, Exit.void)

@@ -66,34 +66,38 @@ describe("an idempotent request", () => {
     })
   )
 
-  it.effect("is not retried after a definite refusal, even after an unknown outcome", () =>
-    Effect.gen(function* () {
-      const first = scripted([new StorageEnvelopeNotEnabled({})])
-      expect(yield* answered(RpcIdempotent.ask(first.request))).toMatchObject({
-        failure: { _tag: "StorageEnvelopeNotEnabled" }
+  it.effect(
+    "is not retried once a node definitely refuses it, even if an earlier attempt had an unknown outcome",
+    () =>
+      Effect.gen(function* () {
+        const first = scripted([new StorageEnvelopeNotEnabled({})])
+        expect(yield* answered(RpcIdempotent.ask(first.request))).toMatchObject({
+          failure: { _tag: "StorageEnvelopeNotEnabled" }
+        })
+        expect(first.askedCount).toBe(1)
+        // The next leader applies all surviving entries before it rejects (SPEC §13), so none survived.
+        const later = scripted([lost, new DrainTimedOut({ timeoutMillis: 5 })])
+        expect(yield* answered(RpcIdempotent.ask(later.request))).toMatchObject({
+          failure: { _tag: "DrainTimedOut" }
+        })
+        expect(later.askedCount).toBe(2)
       })
-      expect(first.askedCount).toBe(1)
-      // The next leader applies all surviving entries before it rejects (SPEC §13), so none survived.
-      const later = scripted([lost, new DrainTimedOut({ timeoutMillis: 5 })])
-      expect(yield* answered(RpcIdempotent.ask(later.request))).toMatchObject({
-        failure: { _tag: "DrainTimedOut" }
-      })
-      expect(later.askedCount).toBe(2)
-    })
   )
 
-  it.effect("ends at its deadline, with an unknown outcome only if an attempt had one", () =>
-    Effect.gen(function* () {
-      const none = new NotLeader({ leader: undefined })
-      const open = scripted([new CutoverOutcomeUnknown({})], none)
-      expect(
-        yield* answered(RpcIdempotent.ask(open.request, { deadlineMillis: 5_000 }))
-      ).toMatchObject({ failure: { _tag: "CutoverOutcomeUnknown" } })
-      expect(open.askedCount).toBeGreaterThan(5)
-      const refused = scripted([], none)
-      expect(
-        yield* answered(RpcIdempotent.ask(refused.request, { deadlineMillis: 5_000 }))
-      ).toMatchObject({ failure: { _tag: "NotLeader" } })
-    })
+  it.effect(
+    "fails at its deadline, and reports an unknown outcome only if one of its attempts had an unknown outcome",
+    () =>
+      Effect.gen(function* () {
+        const none = new NotLeader({ leader: undefined })
+        const open = scripted([new CutoverOutcomeUnknown({})], none)
+        expect(
+          yield* answered(RpcIdempotent.ask(open.request, { deadlineMillis: 5_000 }))
+        ).toMatchObject({ failure: { _tag: "CutoverOutcomeUnknown" } })
+        expect(open.askedCount).toBeGreaterThan(5)
+        const refused = scripted([], none)
+        expect(
+          yield* answered(RpcIdempotent.ask(refused.request, { deadlineMillis: 5_000 }))
+        ).toMatchObject({ failure: { _tag: "NotLeader" } })
+      })
   )
 })

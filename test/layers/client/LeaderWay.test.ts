@@ -74,9 +74,9 @@ const three = connect("n:1", "n:2", "n:3")
 const start = <A, E>(effect: Effect.Effect<A, E>) =>
   Effect.forkChild(effect, { startImmediately: true })
 
-describe("a client's route to the leader", () => {
+describe("a client that first connects to a follower", () => {
   it.effect(
-    "switches to the leader, while requests that do not use the route stay at the first node",
+    "finds the leader and sends the calls that need a leader there, while other requests stay at the follower",
     () =>
       Effect.gen(function* () {
         const { callFor, cluster, home } = yield* three
@@ -87,7 +87,7 @@ describe("a client's route to the leader", () => {
       })
   )
 
-  it.effect("asks nothing while the client is idle", () =>
+  it.effect("does not search for the leader while it has no calls to send", () =>
     Effect.gen(function* () {
       const { cluster } = yield* three
       yield* TestClock.adjust(60_000)
@@ -95,19 +95,21 @@ describe("a client's route to the leader", () => {
     })
   )
 
-  it.effect("follows a change of the leader, also back to the first node", () =>
-    Effect.gen(function* () {
-      const { callFor, cluster } = yield* three
-      yield* callFor(2)
-      cluster.leader = 2
-      assert.deepStrictEqual(yield* callFor(10), [3, 2])
-      cluster.leader = 1
-      assert.deepStrictEqual(yield* callFor(10), [2, 1])
-      assert.deepStrictEqual([...cluster.open], [1])
-    })
+  it.effect(
+    "moves its calls to each new leader, even if that leader is the node to which it first connected",
+    () =>
+      Effect.gen(function* () {
+        const { callFor, cluster } = yield* three
+        yield* callFor(2)
+        cluster.leader = 2
+        assert.deepStrictEqual(yield* callFor(10), [3, 2])
+        cluster.leader = 1
+        assert.deepStrictEqual(yield* callFor(10), [2, 1])
+        assert.deepStrictEqual([...cluster.open], [1])
+      })
   )
 
-  it.effect("dials only the endpoints that it was given", () =>
+  it.effect("never dials the leader if the leader is not among its configured endpoints", () =>
     Effect.gen(function* () {
       const { callFor, cluster } = yield* connect("n:1", "n:2")
       assert.deepStrictEqual(yield* callFor(30), [1])
@@ -117,7 +119,7 @@ describe("a client's route to the leader", () => {
   )
 
   it.effect(
-    "stays at the first node while the leader is unreachable, and dials the leader less and less often",
+    "stays at the follower while the leader is unreachable, and dials the leader less and less often",
     () =>
       Effect.gen(function* () {
         const { callFor, cluster } = yield* three
@@ -141,7 +143,7 @@ describe("a client's route to the leader", () => {
   )
 
   it.effect(
-    "stays at a follower's local socket if the leader's endpoint is a network address",
+    "stays at the follower's Unix socket if the leader's endpoint is a network address",
     () =>
       Effect.gen(function* () {
         const { callFor } = yield* connect("/data/1", "n:3")
@@ -149,7 +151,7 @@ describe("a client's route to the leader", () => {
       })
   )
 
-  it.effect("returns to the first node at once when the leader fails", () =>
+  it.effect("returns to that follower at once when its connection to the leader fails", () =>
     Effect.gen(function* () {
       const { call, callFor, cluster } = yield* three
       yield* callFor(2)
@@ -161,38 +163,42 @@ describe("a client's route to the leader", () => {
     })
   )
 
-  it.effect("lets no call overtake an earlier call by moving", () =>
-    Effect.gen(function* () {
-      const { call } = yield* three
-      const gate = yield* Deferred.make<void>()
-      const first = yield* start(call(Deferred.await(gate)))
-      yield* TestClock.adjust(100)
-      const second = yield* start(call())
-      yield* TestClock.adjust(100)
-      assert.isUndefined(second.pollUnsafe())
-      yield* Deferred.succeed(gate, undefined)
-      assert.deepStrictEqual([yield* Fiber.join(first), yield* Fiber.join(second)], [1, 3])
-    })
+  it.effect(
+    "delays its first call to the leader until an earlier call at the follower has ended, so that the calls keep their order",
+    () =>
+      Effect.gen(function* () {
+        const { call } = yield* three
+        const gate = yield* Deferred.make<void>()
+        const first = yield* start(call(Deferred.await(gate)))
+        yield* TestClock.adjust(100)
+        const second = yield* start(call())
+        yield* TestClock.adjust(100)
+        assert.isUndefined(second.pollUnsafe())
+        yield* Deferred.succeed(gate, undefined)
+        assert.deepStrictEqual([yield* Fiber.join(first), yield* Fiber.join(second)], [1, 3])
+      })
   )
 
-  it.effect("keeps a former leader's connection until its last call has ended", () =>
-    Effect.gen(function* () {
-      const { call, callFor, cluster } = yield* three
-      yield* callFor(2)
-      const gate = yield* Deferred.make<void>()
-      const slow = yield* start(call(Deferred.await(gate)))
-      cluster.leader = 2
-      yield* TestClock.adjust(10_000)
-      assert.strictEqual(yield* call(), 2)
-      assert.isTrue(cluster.open.has(3))
-      yield* Deferred.succeed(gate, undefined)
-      assert.strictEqual(yield* Fiber.join(slow), 3)
-      yield* TestClock.adjust(1)
-      assert.isFalse(cluster.open.has(3))
-    })
+  it.effect(
+    "keeps its connection to a former leader open until the last call on that connection has ended",
+    () =>
+      Effect.gen(function* () {
+        const { call, callFor, cluster } = yield* three
+        yield* callFor(2)
+        const gate = yield* Deferred.make<void>()
+        const slow = yield* start(call(Deferred.await(gate)))
+        cluster.leader = 2
+        yield* TestClock.adjust(10_000)
+        assert.strictEqual(yield* call(), 2)
+        assert.isTrue(cluster.open.has(3))
+        yield* Deferred.succeed(gate, undefined)
+        assert.strictEqual(yield* Fiber.join(slow), 3)
+        yield* TestClock.adjust(1)
+        assert.isFalse(cluster.open.has(3))
+      })
   )
 
-  it.live("takes a program's puts and gets to the leader, but not its stale reads", () =>
+  it.live("sends puts and linearizable gets to the leader, but stale reads to the follower", () =>
     Effect.gen(function* () {
       const nodeStatus = () => ({ role: "Follower", leader: 2 }) as never
       const follower = yield* serve({ beforeWrite: Effect.void, memberId: 1, nodeStatus })

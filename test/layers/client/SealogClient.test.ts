@@ -25,7 +25,7 @@ const failureOf = (options: SealogClient.Options) =>
   Effect.flip(Effect.scoped(Layer.build(SealogClient.layer(options))))
 
 describe("the options of a client", () => {
-  it.live("may have unknown names, which are logged", () =>
+  it.live("are not rejected for an unknown option name, which is only logged", () =>
     Effect.gen(function* () {
       const lines: Array<string> = []
       const logger = Logger.layer([Logger.make(({ message }) => lines.push(String(message)))])
@@ -58,12 +58,12 @@ describe("the options of a client", () => {
     })
   )
 
-  it("print no secret", () => {
+  it("do not reveal the secret in `access` when they are inspected or converted to JSON", () => {
     const options: SealogClient.Options = { access: Redacted.make("secret-of-a-client") }
     expect(inspect(options) + JSON.stringify(options)).not.toContain("secret-of-a-client")
   })
 
-  it.live("may come from the configuration of a program", () =>
+  it.live("can be read from Effect's `Config` with `layerConfig`", () =>
     Effect.gen(function* () {
       const { address } = yield* servedNode
       const client = SealogClient.layerConfig({
@@ -131,7 +131,7 @@ it.live("each call of a client creates a tracing span of the kind `client`", () 
   })
 )
 
-it.live("a closed client fails with a typed error", () =>
+it.live("a call on a closed client fails with an error that says the client was closed", () =>
   Effect.gen(function* () {
     const { address } = yield* servedNode
     const client = SealogClient.layer({ endpoints: [address], deadline: "2 seconds" })
@@ -141,6 +141,6 @@ it.live("a closed client fails with a typed error", () =>
 )
 
 // The compiler checks this. Released programs give a node the type `Layer<SealogClient.Services>`.
-it("a client's `Services` type names only what an embedded node provides too", () => {
+it("every service in a client's `Services` type is also provided by an embedded node", () => {
   expectTypeOf<SealogClient.Services>().toExtend<Sealog.Services | Sealog.Store>()
 })

@@ -6,8 +6,8 @@ import { seededNumbers } from "../../support/SeededNumbers.ts"
 
 const sessionId = "ab".repeat(16) as SessionId
 
-describe("the window of a session", () => {
-  it("issues the next sequence number, unless the number 64 below is still in flight", () => {
+describe("a session's window of sequence numbers in flight", () => {
+  it("issues sequence numbers in order, but withholds number n while number n - 64 is still in flight", () => {
     for (let seed = 0; seed < 50; seed++) {
       const random = seededNumbers(seed)
       const window = new SessionWindow(sessionId)
@@ -31,7 +31,7 @@ describe("the window of a session", () => {
     }
   })
 
-  it("throws if a sequence number is closed twice", () => {
+  it("throws if the same sequence number is marked as finished twice", () => {
     const window = new SessionWindow(sessionId)
     const first = window.next()!
     window.close(first)

@@ -173,21 +173,23 @@ const withTimePassing = <A, E>(effect: Effect.Effect<A, E>) =>
     return yield* Fiber.join(fiber)
   })
 
-describe("the sessions of a client", () => {
-  it.effect("apply a write once, despite refusals and lost answers", () =>
-    Effect.gen(function* () {
-      const node = new FakeNode()
-      node.openFates.push("lostAfter", "refused")
-      node.fates.push("refused", "lostBefore", "lostAfter", "lostAfter", "refused")
-      const { put } = yield* writerOf(node)
-      expect(yield* withTimePassing(put("a"))).toEqual({ revision: 1 })
-      expect(yield* withTimePassing(put("b"))).toEqual({ revision: 2 })
-      expect(node.applied).toEqual(["a", "b"])
-      expect(node.writtenWith.size).toBe(1)
-    })
+describe("a client that writes through sessions", () => {
+  it.effect(
+    "gets each write applied exactly once, although it retries after refusals and lost answers",
+    () =>
+      Effect.gen(function* () {
+        const node = new FakeNode()
+        node.openFates.push("lostAfter", "refused")
+        node.fates.push("refused", "lostBefore", "lostAfter", "lostAfter", "refused")
+        const { put } = yield* writerOf(node)
+        expect(yield* withTimePassing(put("a"))).toEqual({ revision: 1 })
+        expect(yield* withTimePassing(put("b"))).toEqual({ revision: 2 })
+        expect(node.applied).toEqual(["a", "b"])
+        expect(node.writtenWith.size).toBe(1)
+      })
   )
 
-  it.effect("are replaced after they expire, if no outcome is unknown", () =>
+  it.effect("opens a new session if its session expired between two writes", () =>
     Effect.gen(function* () {
       const node = new FakeNode()
       const { put } = yield* writerOf(node)
@@ -198,19 +200,21 @@ describe("the sessions of a client", () => {
     })
   )
 
-  it.effect("are closed with the client, and opened only for a write", () =>
-    Effect.gen(function* () {
-      const node = new FakeNode()
-      yield* Effect.scoped(writerOf(node))
-      expect([node.opens, node.closed]).toEqual([0, []])
-      const written = Effect.flatMap(writerOf(node), ({ put }) => put("a"))
-      expect(yield* withTimePassing(Effect.scoped(written))).toEqual({ revision: 1 })
-      expect(node.closed).toEqual([...node.sessions.keys()])
-      expect(node.closed).toHaveLength(1)
-    })
+  it.effect(
+    "opens no session before its first write, and closes its session when it shuts down",
+    () =>
+      Effect.gen(function* () {
+        const node = new FakeNode()
+        yield* Effect.scoped(writerOf(node))
+        expect([node.opens, node.closed]).toEqual([0, []])
+        const written = Effect.flatMap(writerOf(node), ({ put }) => put("a"))
+        expect(yield* withTimePassing(Effect.scoped(written))).toEqual({ revision: 1 })
+        expect(node.closed).toEqual([...node.sessions.keys()])
+        expect(node.closed).toHaveLength(1)
+      })
   )
 
-  it.effect("neither block nor fail the client's shutdown if they cannot be closed", () =>
+  it.effect("shuts down successfully even if the request to close its session hangs or fails", () =>
     Effect.gen(function* () {
       for (const closing of [Effect.never, Effect.fail(lost), Effect.die("an unknown request")]) {
         const node = new FakeNode()
@@ -222,7 +226,7 @@ describe("the sessions of a client", () => {
     })
   )
 
-  it.effect("fail a write with SessionUnknown if the node forgets each new session", () =>
+  it.effect("fails a write with SessionUnknown if the node forgets each new session", () =>
     Effect.gen(function* () {
       const node = new FakeNode()
       node.forgetsAll = true
@@ -234,27 +238,29 @@ describe("the sessions of a client", () => {
     })
   )
 
-  it.effect("report an unknown outcome if they expire after a write's answer was lost", () =>
-    Effect.gen(function* () {
-      const node = new FakeNode()
-      const { put } = yield* writerOf(node)
-      yield* withTimePassing(put("a"))
-      node.fates.push("lostAfter")
-      const fiber = yield* Effect.forkChild(Effect.flip(put("b")))
-      yield* Effect.repeat(Effect.yieldNow, { while: () => node.applied.length < 2 })
-      node.sessions.clear()
-      yield* TestClock.adjust("1 minute")
-      expect(yield* Fiber.join(fiber)).toMatchObject({ _tag: "WriteOutcomeUnknown" })
-      expect(node.applied).toEqual(["a", "b"])
-    })
+  it.effect(
+    "fails a write with WriteOutcomeUnknown if the write's answer was lost and its session then expired",
+    () =>
+      Effect.gen(function* () {
+        const node = new FakeNode()
+        const { put } = yield* writerOf(node)
+        yield* withTimePassing(put("a"))
+        node.fates.push("lostAfter")
+        const fiber = yield* Effect.forkChild(Effect.flip(put("b")))
+        yield* Effect.repeat(Effect.yieldNow, { while: () => node.applied.length < 2 })
+        node.sessions.clear()
+        yield* TestClock.adjust("1 minute")
+        expect(yield* Fiber.join(fiber)).toMatchObject({ _tag: "WriteOutcomeUnknown" })
+        expect(node.applied).toEqual(["a", "b"])
+      })
   )
 })
 
-describe("a client among many", () => {
+describe("a client that shares a node's limited sessions with other clients", () => {
   const burst = ({ put }: Writer) =>
     withTimePassing(Effect.forEach(numbered(1_500).map(nameOf), put, { concurrency: "unbounded" }))
 
-  it.effect("closes all sessions but one after a burst, while it keeps writing", () =>
+  it.effect("closes all its sessions but one when a burst of writes slows to a trickle", () =>
     Effect.gen(function* () {
       const node = new FakeNode(Effect.sleep(200))
       const writer = yield* writerOf(node)
@@ -265,15 +271,19 @@ describe("a client among many", () => {
     })
   )
 
-  it.effect("keeps a session in which a write is still retried", () =>
-    Effect.gen(function* () {
-      const node = new FakeNode(Effect.sleep(200))
-      node.refusedKey = nameOf(64)
-      const { put } = yield* writerOf(node)
-      yield* Effect.forkChild(Effect.forEach(keys.slice(0, 65), put, { concurrency: "unbounded" }))
-      yield* withTimePassing(Effect.sleep(6_000))
-      expect([node.opens, node.closed]).toEqual([2, []])
-    })
+  it.effect(
+    "does not close an extra session while a write in that session is still being retried",
+    () =>
+      Effect.gen(function* () {
+        const node = new FakeNode(Effect.sleep(200))
+        node.refusedKey = nameOf(64)
+        const { put } = yield* writerOf(node)
+        yield* Effect.forkChild(
+          Effect.forEach(keys.slice(0, 65), put, { concurrency: "unbounded" })
+        )
+        yield* withTimePassing(Effect.sleep(6_000))
+        expect([node.opens, node.closed]).toEqual([2, []])
+      })
   )
 
   it.effect(
@@ -289,23 +299,25 @@ describe("a client among many", () => {
       })
   )
 
-  it.effect("lets each write wait for a free session until its own deadline", () =>
-    Effect.gen(function* () {
-      const node = new FakeNode()
-      node.sessionsMax = 0
-      const { put } = yield* writerOf(node, { deadlineMillis: 5_000 })
-      const later = yield* Effect.forkChild(Effect.delay(put("later"), 3_000))
-      expect((yield* withTimePassing(Effect.flip(put("first"))))._tag).toBe("TooManySessions")
-      yield* withTimePassing(Effect.sleep(2_000))
-      expect(later.pollUnsafe()).toBeUndefined()
-      node.sessionsMax = 1
-      yield* withTimePassing(Fiber.join(later))
-      expect(node.applied).toEqual(["later"])
-    })
+  it.effect(
+    "lets each write wait until its own deadline while the node has no session available",
+    () =>
+      Effect.gen(function* () {
+        const node = new FakeNode()
+        node.sessionsMax = 0
+        const { put } = yield* writerOf(node, { deadlineMillis: 5_000 })
+        const later = yield* Effect.forkChild(Effect.delay(put("later"), 3_000))
+        expect((yield* withTimePassing(Effect.flip(put("first"))))._tag).toBe("TooManySessions")
+        yield* withTimePassing(Effect.sleep(2_000))
+        expect(later.pollUnsafe()).toBeUndefined()
+        node.sessionsMax = 1
+        yield* withTimePassing(Fiber.join(later))
+        expect(node.applied).toEqual(["later"])
+      })
   )
 
   it.effect(
-    "does not repeat an unanswered write in a new session when another write is refused",
+    "does not apply an unanswered write twice if its session expires while another, refused write is being retried",
     () =>
       Effect.gen(function* () {
         const node = new FakeNode()
@@ -321,19 +333,21 @@ describe("a client among many", () => {
 })
 
 describe("a write of a client", () => {
-  it.effect("ends at its deadline, and says whether its outcome is unknown", () =>
-    Effect.gen(function* () {
-      const ending = (fate: Fate) =>
-        Effect.gen(function* () {
-          const node = new FakeNode()
-          node.fates.push(...Array<Fate>(10_000).fill(fate))
-          const { put } = yield* writerOf(node, { deadlineMillis: 5_000 })
-          return (yield* withTimePassing(Effect.flip(put("a"))))._tag
-        })
-      expect(yield* ending("refused")).toBe("LeaderNotReady")
-      expect(yield* ending("lostBefore")).toBe("WriteOutcomeUnknown")
-      expect(yield* ending("full"), "hopeless: not repeated").toBe("SpaceLow")
-    })
+  it.effect(
+    "that keeps failing ends at its deadline, with WriteOutcomeUnknown if it was unanswered, or else with the node's refusal",
+    () =>
+      Effect.gen(function* () {
+        const ending = (fate: Fate) =>
+          Effect.gen(function* () {
+            const node = new FakeNode()
+            node.fates.push(...Array<Fate>(10_000).fill(fate))
+            const { put } = yield* writerOf(node, { deadlineMillis: 5_000 })
+            return (yield* withTimePassing(Effect.flip(put("a"))))._tag
+          })
+        expect(yield* ending("refused")).toBe("LeaderNotReady")
+        expect(yield* ending("lostBefore")).toBe("WriteOutcomeUnknown")
+        expect(yield* ending("full"), "hopeless: not repeated").toBe("SpaceLow")
+      })
   )
 
   it.effect("shares a single session with at most 63 other writes in flight", () =>
@@ -348,62 +362,70 @@ describe("a write of a client", () => {
     })
   )
 
-  it.effect("is applied after temporary refusals, however many writes overtake it", () =>
-    Effect.gen(function* () {
-      const node = new FakeNode()
-      const { others, refused } = yield* windowFull(node, yield* writerOf(node))
-      yield* TestClock.adjust("1 second")
-      yield* Fiber.join(refused)
-      yield* Fiber.awaitAll(others)
-      expect(node.applied.filter((key) => key === "a")).toHaveLength(1)
-      expect(new Set(node.applied).size).toBe(201)
-    })
+  it.effect(
+    "that was refused temporarily is still applied exactly once, even if 200 later writes compete for its session",
+    () =>
+      Effect.gen(function* () {
+        const node = new FakeNode()
+        const { others, refused } = yield* windowFull(node, yield* writerOf(node))
+        yield* TestClock.adjust("1 second")
+        yield* Fiber.join(refused)
+        yield* Fiber.awaitAll(others)
+        expect(node.applied.filter((key) => key === "a")).toHaveLength(1)
+        expect(new Set(node.applied).size).toBe(201)
+      })
   )
 
-  it.effect("blocks no other write once it is interrupted", () =>
-    Effect.gen(function* () {
-      const node = new FakeNode()
-      const { others, refused } = yield* windowFull(node, yield* writerOf(node))
-      yield* Fiber.interruptAll(others.slice(63, 65))
-      yield* allThatCan
-      expect(node.applied, "a write that waited has left no gap").toHaveLength(63)
-      yield* Fiber.interrupt(refused)
-      // This ends its retry delay.
-      yield* TestClock.adjust("10 millis")
-      yield* Fiber.awaitAll(others)
-      expect(node.applied).toEqual(keys.toSpliced(63, 2))
-    })
+  it.effect(
+    "that is being retried stops blocking the later writes of its session once it is interrupted",
+    () =>
+      Effect.gen(function* () {
+        const node = new FakeNode()
+        const { others, refused } = yield* windowFull(node, yield* writerOf(node))
+        yield* Fiber.interruptAll(others.slice(63, 65))
+        yield* allThatCan
+        expect(node.applied, "a write that waited has left no gap").toHaveLength(63)
+        yield* Fiber.interrupt(refused)
+        // This ends its retry delay.
+        yield* TestClock.adjust("10 millis")
+        yield* Fiber.awaitAll(others)
+        expect(node.applied).toEqual(keys.toSpliced(63, 2))
+      })
   )
 
-  it.effect("blocks no other write beyond its deadline", () =>
-    Effect.gen(function* () {
-      const node = new FakeNode()
-      const { others, refused } = yield* windowFull(
-        node,
-        yield* writerOf(node, { deadlineMillis: 5_000 })
-      )
-      node.refusedKey = "a"
-      yield* TestClock.adjust("5 seconds")
-      expect(yield* Effect.flip(Fiber.join(refused))).toMatchObject({ _tag: "LeaderNotReady" })
-      yield* Fiber.awaitAll(others)
-      expect(node.applied).toEqual(keys)
-    })
+  it.effect(
+    "that is being retried stops blocking the later writes of its session once its deadline passes",
+    () =>
+      Effect.gen(function* () {
+        const node = new FakeNode()
+        const { others, refused } = yield* windowFull(
+          node,
+          yield* writerOf(node, { deadlineMillis: 5_000 })
+        )
+        node.refusedKey = "a"
+        yield* TestClock.adjust("5 seconds")
+        expect(yield* Effect.flip(Fiber.join(refused))).toMatchObject({ _tag: "LeaderNotReady" })
+        yield* Fiber.awaitAll(others)
+        expect(node.applied).toEqual(keys)
+      })
   )
 
-  it.effect("blocks no other write when its session expires", () =>
-    Effect.gen(function* () {
-      const node = new FakeNode()
-      const { others, refused } = yield* windowFull(node, yield* writerOf(node))
-      node.sessions.clear()
-      yield* TestClock.adjust("1 second")
-      yield* Fiber.join(refused)
-      yield* Fiber.awaitAll(others)
-      expect([node.opens, node.applied.toSorted()]).toEqual([2, ["a", ...keys].toSorted()])
-    })
+  it.effect(
+    "that is being retried when its session expires is applied in a new session, as are the writes queued behind it",
+    () =>
+      Effect.gen(function* () {
+        const node = new FakeNode()
+        const { others, refused } = yield* windowFull(node, yield* writerOf(node))
+        node.sessions.clear()
+        yield* TestClock.adjust("1 second")
+        yield* Fiber.join(refused)
+        yield* Fiber.awaitAll(others)
+        expect([node.opens, node.applied.toSorted()]).toEqual([2, ["a", ...keys].toSorted()])
+      })
   )
 
   it.effect.each([4, 5, 6, 7, 8, 9, 11, 13, 2048])(
-    "is applied once if fibers yield after %i operations, and others are interrupted",
+    "is applied exactly once while other writes are interrupted at random (fibers yield every %i operations)",
     (count) =>
       Effect.gen(function* () {
         const { below } = seededNumbers(count)

@@ -74,11 +74,13 @@ const forgetful: Faults = { percent: 30, expiryPercent: 10 }
 afterEach(() => void vi.restoreAllMocks())
 
 describe("the writes of a client", () => {
-  it.effect("are each applied once, and never if they are reported as not applied", () =>
-    Effect.gen(function* () {
-      expect(yield* searched(rough)).toEqual([])
-      expect(yield* searched(forgetful)).toEqual([])
-    })
+  it.effect(
+    "are applied at most once over a lossy network, and never if the client reports them as not applied",
+    () =>
+      Effect.gen(function* () {
+        expect(yield* searched(rough)).toEqual([])
+        expect(yield* searched(forgetful)).toEqual([])
+      })
   )
 
   it.effect("have an unknown outcome if the client closes while they are in flight", () =>
@@ -97,17 +99,19 @@ describe("the writes of a client", () => {
   it.effect.each([
     [new NodeStopped({ reason: "a row is damaged" }), "the node has stopped: a row is damaged"],
     [new ProposalTimedOut({ timeoutMillis: 5 }), "no answer within 5 ms"]
-  ] as const)("say why no session was opened: %s", ([refusal, cause]) =>
-    Effect.gen(function* () {
-      const way = wayTo({ KvOpenSession: () => Effect.fail(refusal) })
-      const write = yield* Writes.make(way, options)
-      const put = write({ _tag: "Put", key: Buffer.from("k"), value: Buffer.alloc(1) })
-      const { _tag, message } = yield* withTimePassing(Effect.flip(put))
-      expect([_tag, message]).toEqual([
-        "NotLeader",
-        `no session was confirmed (${cause}), so this call was not applied; check the cluster with \`sealog status\``
-      ])
-    })
+  ] as const)(
+    "fail as not applied, with the cause in the message, if no session can be opened: %s",
+    ([refusal, cause]) =>
+      Effect.gen(function* () {
+        const way = wayTo({ KvOpenSession: () => Effect.fail(refusal) })
+        const write = yield* Writes.make(way, options)
+        const put = write({ _tag: "Put", key: Buffer.from("k"), value: Buffer.alloc(1) })
+        const { _tag, message } = yield* withTimePassing(Effect.flip(put))
+        expect([_tag, message]).toEqual([
+          "NotLeader",
+          `no session was confirmed (${cause}), so this call was not applied; check the cluster with \`sealog status\``
+        ])
+      })
   )
 
   it.effect(
@@ -140,8 +144,8 @@ describe("the writes of a client", () => {
   )
 })
 
-describe("the random test catches a planted bug in which a client", () => {
-  it.effect("repeats a write under another sequence", () =>
+describe("the randomized test of writes over a lossy network catches a planted bug in which a client", () => {
+  it.effect("retries a write with a new sequence number", () =>
     Effect.gen(function* () {
       const { after } = WriteCall.prototype
       vi.spyOn(WriteCall.prototype, "after").mockImplementation(function (
@@ -165,7 +169,7 @@ describe("the random test catches a planted bug in which a client", () => {
     })
   )
 
-  it.effect("says that a write whose session is gone was never applied", () =>
+  it.effect("assumes that a write was never applied because its session has expired", () =>
     Effect.gen(function* () {
       const { after } = WriteCall.prototype
       vi.spyOn(WriteCall.prototype, "after").mockImplementation(function (
