@@ -2,21 +2,21 @@
 import { assert, describe, it } from "@effect/vitest"
 import * as CommandArguments from "../../../src/layers/command/Arguments.ts"
 
-describe("the command line as it was typed", () => {
-  it("an argument that was not UTF-8 is found, wherever it stands", () => {
+describe("the check of the raw command-line arguments", () => {
+  it("returns the position of an argument that is not valid UTF-8, before or after `--`", () => {
     const { positionNotText } = CommandArguments
     assert.isUndefined(positionNotText(["kv", "put", "Zürich", "😀", ""]))
     assert.strictEqual(positionNotText(["kv", "put", "k", "a\u{fffd}b"]), 4)
     assert.strictEqual(positionNotText(["kv", "put", "--", "\ud83d"]), 4)
   })
 
-  it("`--json` counts only before `--`", () => {
+  it("treats `--json` as a flag only before `--`", () => {
     assert.isTrue(CommandArguments.isJsonAsked(["kv", "get", "--json", "k"]))
     assert.isFalse(CommandArguments.isJsonAsked(["kv", "put", "k", "--", "--json"]))
     assert.isFalse(CommandArguments.isJsonAsked([]))
   })
 
-  it("a value is literal only after `--`", () => {
+  it("treats a final `-` as a literal value only if it comes after `--`", () => {
     assert.isTrue(CommandArguments.isLastLiteral(["kv", "put", "k", "--", "-"]))
     assert.isTrue(CommandArguments.isLastLiteral(["kv", "put", "--", "k", "-"]))
     assert.isFalse(CommandArguments.isLastLiteral(["kv", "put", "k", "-"]))

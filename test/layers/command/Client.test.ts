@@ -8,14 +8,14 @@ import * as CommandInProcess from "../../support/CommandInProcess.ts"
 import * as Process from "../../support/ProcessSealog.ts"
 import { servedNode, servedNodeAt } from "../../support/ServedNode.ts"
 
-describe("the node that a command asks", () => {
-  it.effect("is 127.0.0.1:7070 by default", () =>
+describe("a `sealog` command", () => {
+  it.effect("connects to 127.0.0.1:7070 by default", () =>
     Effect.gen(function* () {
       assert.deepStrictEqual(yield* DefaultTarget, { host: "127.0.0.1", port: 7070 })
     })
   )
 
-  it("may be given as an http URL, and as no other URL", () => {
+  it("accepts an http:// URL as its endpoint, but no other kind of URL", () => {
     for (const text of ["http://db.example:1", "HTTP://db.example:1/", "db.example:1"]) {
       assert.deepStrictEqual(Target.ofInput(text), { host: "db.example", port: 1 })
     }
@@ -26,104 +26,111 @@ describe("the node that a command asks", () => {
     }
   })
 
-  it.live("is the default only if nothing names another, and a failure says what to pass", () =>
-    Effect.gen(function* () {
-      const directory = yield* Process.temporaryDirectory
-      const { address, endpoint } = yield* servedNode
-      const missing = { defaultTarget: { path: join(directory, "SOCKET") } }
-      const byDefault = (...line: ReadonlyArray<string>) =>
-        CommandInProcess.run(line, { defaultTarget: endpoint })
-      const get = ["kv", "get", "k"]
-      assert.strictEqual((yield* byDefault("kv", "put", "k", "v")).stdout, "revision 1\n")
-      const byUrl = yield* CommandInProcess.run(
-        [...get, "--endpoint", `http://${address}`],
-        missing
-      )
-      assert.strictEqual(byUrl.stdout, "v\n")
-      Process.assertRefused(
-        yield* CommandInProcess.run(get, missing),
-        /default address.*--endpoint.*SEALOG_ENDPOINT.*EndpointUnreachable/
-      )
+  it.live(
+    "uses the default endpoint only if no other is given, and suggests `--endpoint` if the default fails",
+    () =>
+      Effect.gen(function* () {
+        const directory = yield* Process.temporaryDirectory
+        const { address, endpoint } = yield* servedNode
+        const missing = { defaultTarget: { path: join(directory, "SOCKET") } }
+        const byDefault = (...line: ReadonlyArray<string>) =>
+          CommandInProcess.run(line, { defaultTarget: endpoint })
+        const get = ["kv", "get", "k"]
+        assert.strictEqual((yield* byDefault("kv", "put", "k", "v")).stdout, "revision 1\n")
+        const byUrl = yield* CommandInProcess.run(
+          [...get, "--endpoint", `http://${address}`],
+          missing
+        )
+        assert.strictEqual(byUrl.stdout, "v\n")
+        Process.assertRefused(
+          yield* CommandInProcess.run(get, missing),
+          /default address.*--endpoint.*SEALOG_ENDPOINT.*EndpointUnreachable/
+        )
 
-      Process.assertRefused(yield* byDefault(...get, "--endpoint", ""), /Expected HOST:PORT/)
-      const unset = { defaultTarget: endpoint, environment: { SEALOG_ENDPOINT: "" } }
-      assert.strictEqual((yield* CommandInProcess.run(get, unset)).stdout, "v\n")
+        Process.assertRefused(yield* byDefault(...get, "--endpoint", ""), /Expected HOST:PORT/)
+        const unset = { defaultTarget: endpoint, environment: { SEALOG_ENDPOINT: "" } }
+        assert.strictEqual((yield* CommandInProcess.run(get, unset)).stdout, "v\n")
 
-      const out = join(directory, "app.access")
-      yield* byDefault("encryption", "enable-storage-envelope")
-      yield* byDefault("access", "add", "app", "--role", "read", "--out", out)
-      Process.assertRefused(yield* byDefault(...get), /--endpoint DIRECTORY\/SOCKET.*AccessDenied/)
-      const byFile = yield* CommandInProcess.run([...get, "--access", out], missing)
-      assert.strictEqual(byFile.stdout, "v\n")
-    })
+        const out = join(directory, "app.access")
+        yield* byDefault("encryption", "enable-storage-envelope")
+        yield* byDefault("access", "add", "app", "--role", "read", "--out", out)
+        Process.assertRefused(
+          yield* byDefault(...get),
+          /--endpoint DIRECTORY\/SOCKET.*AccessDenied/
+        )
+        const byFile = yield* CommandInProcess.run([...get, "--access", out], missing)
+        assert.strictEqual(byFile.stdout, "v\n")
+      })
   )
 
-  it.live(
-    "is not asked if the user types `sealog get`, which fails and suggests `sealog kv get`",
-    () =>
-      Effect.map(Process.sealog("get", "a"), (ended) =>
-        Process.assertRefused(ended, /did you mean `sealog kv get`\?/)
-      )
+  it.live("that is mistyped as `sealog get` fails, and suggests `sealog kv get`", () =>
+    Effect.map(Process.sealog("get", "a"), (ended) =>
+      Process.assertRefused(ended, /did you mean `sealog kv get`\?/)
+    )
   )
 })
 
 describe("a command with an access file", () => {
-  it.live("says on stderr that the file has no effect at a SOCKET, and works as before", () =>
-    Effect.gen(function* () {
-      const directory = yield* Process.temporaryDirectory
-      const socket = join(directory, "SOCKET")
-      const { address } = yield* servedNodeAt({ socketPath: socket })
-      const reader = join(directory, "reader.access")
-      const atSocket = ["--endpoint", socket]
-      const enabled = yield* Process.sealog("encryption", "enable-storage-envelope", ...atSocket)
-      assert.strictEqual(enabled.code, 0, enabled.stderr)
-      const line = ["access", "add", "reader", "--role", "read", "--out", reader]
-      const added = yield* Process.sealog(...line, "--endpoint", address)
-      assert.deepStrictEqual([added.code, added.stderr], [0, ""])
+  it.live(
+    "warns on stderr that the file is ignored at a node's Unix socket, and runs with full access",
+    () =>
+      Effect.gen(function* () {
+        const directory = yield* Process.temporaryDirectory
+        const socket = join(directory, "SOCKET")
+        const { address } = yield* servedNodeAt({ socketPath: socket })
+        const reader = join(directory, "reader.access")
+        const atSocket = ["--endpoint", socket]
+        const enabled = yield* Process.sealog("encryption", "enable-storage-envelope", ...atSocket)
+        assert.strictEqual(enabled.code, 0, enabled.stderr)
+        const line = ["access", "add", "reader", "--role", "read", "--out", reader]
+        const added = yield* Process.sealog(...line, "--endpoint", address)
+        assert.deepStrictEqual([added.code, added.stderr], [0, ""])
 
-      const put = ["kv", "put", "k", "v", "--json"]
-      const warning = `sealog: the access file ${reader} is ignored, because the socket ${socket} gives every client full access; to use the access file, pass --endpoint with the HOST:PORT of a node\n`
-      const byFlag = yield* Process.sealog(...put, "--access", reader, ...atSocket)
-      assert.deepStrictEqual([byFlag.stderr, Process.json(byFlag)], [warning, { revision: 1 }])
-      const environment = { SEALOG_ACCESS: reader, SEALOG_ENDPOINT: socket }
-      const byVariable = yield* CommandInProcess.run(put, { environment })
-      assert.deepStrictEqual(
-        [byVariable.stderr, Process.json(byVariable)],
-        [warning, { revision: 2 }]
-      )
+        const put = ["kv", "put", "k", "v", "--json"]
+        const warning = `sealog: the access file ${reader} is ignored, because the socket ${socket} gives every client full access; to use the access file, pass --endpoint with the HOST:PORT of a node\n`
+        const byFlag = yield* Process.sealog(...put, "--access", reader, ...atSocket)
+        assert.deepStrictEqual([byFlag.stderr, Process.json(byFlag)], [warning, { revision: 1 }])
+        const environment = { SEALOG_ACCESS: reader, SEALOG_ENDPOINT: socket }
+        const byVariable = yield* CommandInProcess.run(put, { environment })
+        assert.deepStrictEqual(
+          [byVariable.stderr, Process.json(byVariable)],
+          [warning, { revision: 2 }]
+        )
 
-      const withFile = yield* Process.sealog(...put, "--access", reader)
-      Process.assertRefused(
-        withFile,
-        /access denied for reader: this request requires the role write/
-      )
-    })
+        const withFile = yield* Process.sealog(...put, "--access", reader)
+        Process.assertRefused(
+          withFile,
+          /access denied for reader: this request requires the role write/
+        )
+      })
   )
 
-  it.live("reports a wrong fingerprint once for all nodes, with both possible causes", () =>
-    Effect.gen(function* () {
-      const out = join(yield* Process.temporaryDirectory, "app.access")
-      const [own, other] = [yield* servedNode, yield* servedNodeAt({ seed: 2 })]
-      for (const { address } of [own, other]) {
-        const line = ["encryption", "enable-storage-envelope", "--endpoint", address]
-        assert.strictEqual((yield* Process.sealog(...line)).code, 0)
-      }
-      const add = ["access", "add", "app", "--role", "read", "--out", out]
-      yield* Process.sealog(...add, "--endpoint", own.address)
-      const addresses = [other.address, other.address.replace("127.0.0.1", "localhost")]
-      const line = ["status", "--access", out, "--endpoint", addresses.join(",")]
-      const refused = yield* Process.sealog(...line)
-      assert.deepStrictEqual(
-        [refused.code, refused.stderr],
-        [
-          1,
-          `sealog: the cluster at ${addresses.join(", ")} does not have the fingerprint in this access file. If the cluster key was renewed, copy the new fingerprint from \`sealog access list\` into the file. If the key was not renewed, the file belongs to another cluster (EndpointUnreachable)\n`
-        ]
-      )
-    })
+  it.live(
+    "prints one error if no node has the file's fingerprint, which says that the cluster key was renewed or the cluster is another",
+    () =>
+      Effect.gen(function* () {
+        const out = join(yield* Process.temporaryDirectory, "app.access")
+        const [own, other] = [yield* servedNode, yield* servedNodeAt({ seed: 2 })]
+        for (const { address } of [own, other]) {
+          const line = ["encryption", "enable-storage-envelope", "--endpoint", address]
+          assert.strictEqual((yield* Process.sealog(...line)).code, 0)
+        }
+        const add = ["access", "add", "app", "--role", "read", "--out", out]
+        yield* Process.sealog(...add, "--endpoint", own.address)
+        const addresses = [other.address, other.address.replace("127.0.0.1", "localhost")]
+        const line = ["status", "--access", out, "--endpoint", addresses.join(",")]
+        const refused = yield* Process.sealog(...line)
+        assert.deepStrictEqual(
+          [refused.code, refused.stderr],
+          [
+            1,
+            `sealog: the cluster at ${addresses.join(", ")} does not have the fingerprint in this access file. If the cluster key was renewed, copy the new fingerprint from \`sealog access list\` into the file. If the key was not renewed, the file belongs to another cluster (EndpointUnreachable)\n`
+          ]
+        )
+      })
   )
 
-  it.live("exports nothing if the file is limited to a key prefix", () =>
+  it.live("refuses `kv export` and prints no data if the file is limited to a key prefix", () =>
     Effect.gen(function* () {
       const { address } = yield* servedNode
       const out = join(yield* Process.temporaryDirectory, "app.access")

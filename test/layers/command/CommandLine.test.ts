@@ -24,8 +24,9 @@ it.live.each([
   "lock job df -h",
   "lock job node --version",
   "lock job ls --help"
-])("refuses `%s`, and advises `--` before the value", (line) =>
-  Effect.map(run(line), (ended) => assertRefused(ended, /put `--` before/))
+])(
+  "a command whose value looks like a built-in flag is refused, with the advice to put `--` before the value: `%s`",
+  (line) => Effect.map(run(line), (ended) => assertRefused(ended, /put `--` before/))
 )
 
 it.live.each([
@@ -39,10 +40,12 @@ it.live.each([
   "kv put k v --help",
   "lock job --help -- ls",
   "status -v"
-])("prints help, the version or completions for `%s`", (line) =>
-  Effect.map(run(line), (ended) =>
-    expect(ended).toMatchObject({ code: 0, stdout: expect.stringContaining("sealog") })
-  )
+])(
+  "a command line that asks for help, the version or completions prints them and exits with 0: `%s`",
+  (line) =>
+    Effect.map(run(line), (ended) =>
+      expect(ended).toMatchObject({ code: 0, stdout: expect.stringContaining("sealog") })
+    )
 )
 
 it.live.each([
@@ -59,11 +62,13 @@ it.live.each([
   "kv range --limit zqzq",
   "lock job mysql -pzqzq",
   "kek generate --kek-pkcs11 pkcs11:?pin-value=zqzq"
-])("keeps the typed value out of the error for %j", (line) =>
-  Effect.map(run(`--json ${line}`), ({ code, stderr, stdout }) => {
-    expect(code).toBe(1)
-    expect(stdout + stderr).not.toMatch(/zq|-z|-q/)
-  })
+])(
+  "the error for an invalid command line does not repeat the typed value, which may be secret: %j",
+  (line) =>
+    Effect.map(run(`--json ${line}`), ({ code, stderr, stdout }) => {
+      expect(code).toBe(1)
+      expect(stdout + stderr).not.toMatch(/zq|-z|-q/)
+    })
 )
 
 it.live.each([
@@ -83,11 +88,12 @@ it.live.each([
   ["kv watch --revision 9007199254740991", /Expected a revision/],
   ["kv history 65537", /a number of mebibytes/],
   [`access add a --role read --out a --prefix ${"é".repeat(513)}`, /at most 1024 bytes/]
-] as const)("suggests the right usage for mistyped command %#", ([line, sentence]) =>
-  Effect.map(run(line), (ended) => assertRefused(ended, sentence))
+] as const)(
+  "a mistyped command is refused with a hint at the right usage (case %#)",
+  ([line, sentence]) => Effect.map(run(line), (ended) => assertRefused(ended, sentence))
 )
 
-it.live("stores any value that follows --", () =>
+it.live("`kv put` stores a key and a value that look like flags if they follow `--`", () =>
   Effect.gen(function* () {
     const at = `--endpoint=${(yield* servedNode).address}`
     for (const text of ["-Qv7", "-h", "--help", "--version", "--"]) {
@@ -97,21 +103,23 @@ it.live("stores any value that follows --", () =>
   })
 )
 
-it.live("counts and deletes only the keys that satisfy the prefix and the bounds", () =>
-  Effect.gen(function* () {
-    const { address } = yield* servedNode
-    const kv = (line: string) =>
-      Effect.map(run(`kv ${line} --endpoint ${address}`), ({ stdout }) => stdout)
-    for (const key of ["a", "b/1", "b/2", "c"]) yield* kv(`put ${key} v`)
-    expect(yield* kv("range --count --prefix b/ --until b/2")).toBe("1\n")
-    yield* kv("delete --prefix b/ --from c")
-    yield* kv("delete --prefix b/ --from b/2")
-    expect(yield* kv("range --keys-only")).toBe("a\nb/1\nc\n")
-  })
+it.live(
+  "`kv range --count` and `kv delete` cover only the keys that match both `--prefix` and `--from` or `--until`",
+  () =>
+    Effect.gen(function* () {
+      const { address } = yield* servedNode
+      const kv = (line: string) =>
+        Effect.map(run(`kv ${line} --endpoint ${address}`), ({ stdout }) => stdout)
+      for (const key of ["a", "b/1", "b/2", "c"]) yield* kv(`put ${key} v`)
+      expect(yield* kv("range --count --prefix b/ --until b/2")).toBe("1\n")
+      yield* kv("delete --prefix b/ --from c")
+      yield* kv("delete --prefix b/ --from b/2")
+      expect(yield* kv("range --keys-only")).toBe("a\nb/1\nc\n")
+    })
 )
 
 it.live.each(["run --prefix app/", "lock job"])(
-  "`%s` warns of each argument that it does not pass to the child command",
+  "`%s` warns if it takes an argument after the child command as its own, instead of passing it to the child",
   (start) =>
     Effect.gen(function* () {
       const at = `--endpoint ${(yield* servedNode).address}`

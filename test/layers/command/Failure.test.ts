@@ -14,7 +14,7 @@ const codeOf = (exit: Exit.Exit<unknown, unknown>) => {
   return code
 }
 
-describe("CommandFailure", () => {
+describe("the exit code of a command", () => {
   const cause = new RaftUnwrapFailed({
     groupId: 0,
     index: 17,
@@ -24,12 +24,12 @@ describe("CommandFailure", () => {
   })
   const halted = new NodeHalted({ cause })
 
-  it("SPEC §11: a node that halted exits with 70 and names the entry", () => {
+  it("is 70 if the node halted, and the error names the log entry at which it halted (SPEC §11)", () => {
     assert.strictEqual(codeOf(Exit.fail(halted)), 70)
     assert.include(halted.message, "entry 17")
   })
 
-  it("a bug exits with 70, a refusal with 1, an interruption with 130", () => {
+  it("is 70 after a bug, 1 after an expected failure, and 130 after an interruption", () => {
     assert.strictEqual(codeOf(Exit.die(new Error("broken invariant"))), 70)
     assert.strictEqual(codeOf(Exit.fail(new Error("refused"))), 1)
     assert.strictEqual(codeOf(Exit.fail(new CommandFailure.AnswerIsNo())), 1)

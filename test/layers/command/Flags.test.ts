@@ -10,7 +10,7 @@ it("a duration flag accepts seconds, or a number with a unit", () => {
 })
 
 it.each(["", " ", "d", "-1s", "1M", "5ms", "1h30m", "1e308", "Infinity"])(
-  "a duration flag refuses %j",
+  "a duration flag refuses an invalid duration: %j",
   (text) => {
     expect(Flags.millisOf(text)).toEqual(Option.none())
   }

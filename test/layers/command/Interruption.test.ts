@@ -8,7 +8,7 @@ import * as CommandInProcess from "../../support/CommandInProcess.ts"
 import { servedNode } from "../../support/ServedNode.ts"
 
 it.each(Object.keys(Interruption.lines))(
-  "`%s`, which has a message for when it is interrupted, is an existing command",
+  "each command in the table of Ctrl-C messages exists: `%s`",
   (name) => {
     expect(Usage.of(CommandLine.tree, name.split(" ")).command.path.join(" ")).toBe(
       `sealog ${name}`
@@ -17,7 +17,7 @@ it.each(Object.keys(Interruption.lines))(
 )
 
 it.live(
-  "an interrupted purge ends with one line on how to resume, and a failed purge does not",
+  "`sealog purge` prints one line on how to resume if it is interrupted, but not if it fails",
   () =>
     Effect.gen(function* () {
       const at = ["--endpoint", (yield* servedNode).address]

@@ -12,7 +12,7 @@ const commandOfNode = Effect.map(
 )
 
 it.live(
-  "`kv get --prefix` and `kv range` with a bare prefix fail, and suggest `kv range --prefix`",
+  "`kv get --prefix`, and `kv range` with a positional prefix, both fail and suggest `kv range --prefix`",
   () =>
     Effect.gen(function* () {
       const kv = yield* commandOfNode
@@ -30,23 +30,25 @@ it.live(
     })
 )
 
-it.live("the help of kv delete does not offer all keys as a default", () =>
+it.live("the help of `kv delete` does not claim that `--prefix` defaults to all keys", () =>
   Effect.map(CommandInProcess.run(["kv", "delete", "--help"]), ({ stdout }) => {
     expect(stdout).toContain("Delete the keys with this prefix")
     expect(stdout).not.toContain("default: all keys")
   })
 )
 
-it.live("kv delete and its dry run warn of a bound outside the prefix", () =>
-  Effect.gen(function* () {
-    const kv = yield* commandOfNode
-    yield* kv("put event/1 v")
-    for (const command of ["delete --dry-run", "delete"]) {
-      expect((yield* kv(`${command} --prefix event/ --from event/5`)).stderr).toBe("")
-      const { code, stderr, stdout } = yield* kv(`${command} --prefix event/ --from 5`)
-      expect([code, stdout]).toEqual([0, expect.stringContaining("1 key")])
-      expect(stderr).toContain("--from spares no key")
-      expect(stderr).not.toMatch(/event|5/)
-    }
-  })
+it.live(
+  "`kv delete` and its dry run warn if `--from` lies outside `--prefix` and so excludes no key",
+  () =>
+    Effect.gen(function* () {
+      const kv = yield* commandOfNode
+      yield* kv("put event/1 v")
+      for (const command of ["delete --dry-run", "delete"]) {
+        expect((yield* kv(`${command} --prefix event/ --from event/5`)).stderr).toBe("")
+        const { code, stderr, stdout } = yield* kv(`${command} --prefix event/ --from 5`)
+        expect([code, stdout]).toEqual([0, expect.stringContaining("1 key")])
+        expect(stderr).toContain("--from spares no key")
+        expect(stderr).not.toMatch(/event|5/)
+      }
+    })
 )

@@ -14,9 +14,9 @@ const nodes: ReadonlyArray<readonly [Omit<Script, "beforeWrite">, isOutdated: bo
   [{ confirmed: lacking, isLeaderless: true }, true]
 ]
 
-describe("a listing", () => {
+describe("a command that lists the cluster's state", () => {
   it.live.each(["access list", "member list", "encryption status", "encryption slot list"])(
-    "of `%s` exits with 0, and says whether it may be outdated",
+    "exits with 0, and says that its output may be outdated only if no leader confirmed it: `%s`",
     (line) =>
       Effect.gen(function* () {
         for (const [script, isOutdated] of nodes) {

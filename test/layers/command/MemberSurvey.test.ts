@@ -4,7 +4,7 @@ import * as MemberSurvey from "../../../src/layers/command/MemberSurvey.ts"
 
 const progress = { role: "Follower", term: 1, lastIndex: 1, commitIndex: 1, appliedIndex: 1 }
 
-it("the survey shows a member's version only if that member has reported it", () => {
+it("`sealog status` shows a member's software version only if that member has reported it", () => {
   const survey = [{ ...progress, softwareVersion: "7.8.9" }, progress, undefined].map(
     (status, at) =>
       ({

@@ -30,11 +30,14 @@ it.each([
     "12,000 of about 48,000 keys, 4,000 keys/s, about 9 s left"
   ],
   [{ unit: "keys", total: 900, totalIs: "about" }, 1_000, 1_000, "1,000 keys, 1,000 keys/s"]
-] as const)("formats the progress of %j with %d done in %d ms", (task, done, millis, line) => {
-  expect(lineOf(task, done, millis)).toBe(line)
-})
+] as const)(
+  "the progress line shows the amount done, the rate and, if known, the time left (task %j, %d done in %d ms)",
+  (task, done, millis, line) => {
+    expect(lineOf(task, done, millis)).toBe(line)
+  }
+)
 
-it("the rate of a remote task counts from its first report, and resets for the next task", () => {
+it("the progress line measures a node's rate from its first progress report, and starts again if the reported amount drops", () => {
   const waiting = new Waiting("n4 receives the log", 0)
   const seen = (done: number) => ({ unit: "entries", done, total: 1_000 }) as const
   const lines = [
@@ -60,7 +63,7 @@ type Fields = { readonly lastIndex?: number; readonly commitIndex?: number } & P
 const status = (nodeName: string, fields: Fields) =>
   ({ nodeName, lastIndex: 0, commitIndex: 0, ...fields }) as unknown as NodeStatus
 
-it("the members' progress is summed, and is unknown if no member reports any", () => {
+it("the progress of an audit or scrub is the sum over all members, and is unknown if no member reports any", () => {
   const audit = { seenCount: 10, rowCount: 100 }
   const statuses = [status("n1", { audit }), status("n2", {}), status("n3", { audit })]
   expect(passOf(statuses, "audit")).toEqual({

@@ -20,13 +20,13 @@ it.each([
   ["VvvLL", false],
   ["", false]
 ])(
-  "`hasQuorum` is true only if a majority of the voters is reachable: %j, %s",
+  "`hasQuorum` is true only if a majority of the voters is reachable: %j gives %s (V voter, L learner, lower case unreachable)",
   (letters, hasQuorum) => {
     expect(Health.hasQuorum(membersOf(letters))).toBe(hasQuorum)
   }
 )
 
-it("the diagnosis of a quorum names every absent member", () => {
+it("a command's message about unreachable members names each of them, and says so if the quorum is lost", () => {
   const sentenceOf = (letters: string) => QuorumDiagnosis.sentenceOf("n1", membersOf(letters))
   expect(sentenceOf("VVV")).toBeUndefined()
   expect(sentenceOf("VVv")).toBe("n3 does not answer")

@@ -29,37 +29,45 @@ const savedAt = Effect.fnUntraced(function* (address: string) {
   return at
 })
 
-describe("a snapshot that a KEK does not open", () => {
-  it.live("fails with an error that names a wrong KEK, a changed file, and `rewrap`", () =>
-    Effect.gen(function* () {
-      const { address } = yield* servedNode
-      const at = yield* savedAt(address)
-      const changed = readFileSync(at("saved"))
-      changed[60]! ^= 1
-      writeFileSync(at("changed"), changed)
-      const sentenceOf = (path: string) =>
-        `sealog: the KEK cannot decrypt the snapshot ${path}: either the KEK is wrong, or the file was changed. Pass the KEK that the snapshot was saved with, or use another copy of the file. With the original KEK, \`sealog snapshot rewrap\` can make a copy that the current KEKs can decrypt (KekMismatch)\n`
-      for (const [file, kek] of [
-        ["saved", "other"],
-        ["changed", "kek"]
-      ] as const) {
-        const refused = yield* Process.sealog("snapshot", "verify", at(file), "--kek-file", at(kek))
-        expect([refused.code, refused.stderr]).toEqual([1, sentenceOf(at(file))])
-      }
-      const whole = yield* Process.sealog(
-        "snapshot",
-        "verify",
-        at("saved"),
-        "--kek-file",
-        at("kek")
-      )
-      assert.strictEqual(whole.code, 0, whole.stderr)
-    })
+describe("`snapshot verify` of a file that the given KEK cannot decrypt", () => {
+  it.live(
+    "fails with an error that gives both possible causes, a wrong KEK or a changed file, and mentions `snapshot rewrap`",
+    () =>
+      Effect.gen(function* () {
+        const { address } = yield* servedNode
+        const at = yield* savedAt(address)
+        const changed = readFileSync(at("saved"))
+        changed[60]! ^= 1
+        writeFileSync(at("changed"), changed)
+        const sentenceOf = (path: string) =>
+          `sealog: the KEK cannot decrypt the snapshot ${path}: either the KEK is wrong, or the file was changed. Pass the KEK that the snapshot was saved with, or use another copy of the file. With the original KEK, \`sealog snapshot rewrap\` can make a copy that the current KEKs can decrypt (KekMismatch)\n`
+        for (const [file, kek] of [
+          ["saved", "other"],
+          ["changed", "kek"]
+        ] as const) {
+          const refused = yield* Process.sealog(
+            "snapshot",
+            "verify",
+            at(file),
+            "--kek-file",
+            at(kek)
+          )
+          expect([refused.code, refused.stderr]).toEqual([1, sentenceOf(at(file))])
+        }
+        const whole = yield* Process.sealog(
+          "snapshot",
+          "verify",
+          at("saved"),
+          "--kek-file",
+          at("kek")
+        )
+        assert.strictEqual(whole.code, 0, whole.stderr)
+      })
   )
 })
 
-describe("rewrap of a plaintext snapshot", () => {
-  it.live("says at once that there is nothing to rewrap", () =>
+describe("`snapshot rewrap` of a plaintext snapshot file", () => {
+  it.live("fails, and says that the file is not encrypted and so has no KEK to replace", () =>
     Effect.gen(function* () {
       const plain = yield* servedNodeAt({ kek: KekProviderNone.layer })
       const at = yield* savedAt(plain.address)

@@ -42,42 +42,51 @@ const refusal = {
   shown: expect.stringMatching(/^sealog: .*terminal.*drop -t.*\r\n$/)
 }
 
-it.live("no snapshot is written to a terminal, or read from one", () =>
-  Effect.gen(function* () {
-    const at = `--endpoint ${(yield* servedNode).address}`
-    for (const line of [
-      `snapshot save --out - ${at}`,
-      "snapshot inspect -",
-      "snapshot verify /dev/stdin",
-      "snapshot restore - --name n1 --data-dir /proc/no-such"
-    ]) {
-      expect(yield* atTerminal(line), line).toEqual(refusal)
-    }
-  })
+it.live(
+  "the snapshot commands refuse to write a snapshot file to a terminal, or to read it from a terminal",
+  () =>
+    Effect.gen(function* () {
+      const at = `--endpoint ${(yield* servedNode).address}`
+      for (const line of [
+        `snapshot save --out - ${at}`,
+        "snapshot inspect -",
+        "snapshot verify /dev/stdin",
+        "snapshot restore - --name n1 --data-dir /proc/no-such"
+      ]) {
+        expect(yield* atTerminal(line), line).toEqual(refusal)
+      }
+    })
 )
 
-it.live("`snapshot rewrap` does not take `-` for the name of a file", () =>
+it.live("`snapshot rewrap` refuses `--out -`, because it cannot write to stdout", () =>
   Effect.gen(function* () {
     const { isDone, shown } = yield* atTerminal("snapshot rewrap old --kek-file kek --out -")
     expect([isDone, shown]).toEqual([false, expect.stringContaining("cannot write to stdout")])
   })
 )
 
-it.live("a value from a terminal must be text, and `kv get` prints to a terminal", () =>
-  Effect.gen(function* () {
-    const at = `--endpoint ${(yield* servedNode).address}`
-    expect((yield* atTerminal(`kv put k - ${at}`, Buffer.from("typed é"))).isDone).toBe(true)
-    expect(yield* atTerminal(`kv put k --file - ${at}`, Buffer.of(0xff, 0x0a))).toEqual(refusal)
-    expect(yield* atTerminal(`kv get k --out - ${at}`)).toEqual({ isDone: true, shown: "typed é" })
-  })
+it.live(
+  "`kv put` accepts text but refuses binary data from a terminal, and `kv get --out -` prints text to a terminal",
+  () =>
+    Effect.gen(function* () {
+      const at = `--endpoint ${(yield* servedNode).address}`
+      expect((yield* atTerminal(`kv put k - ${at}`, Buffer.from("typed é"))).isDone).toBe(true)
+      expect(yield* atTerminal(`kv put k --file - ${at}`, Buffer.of(0xff, 0x0a))).toEqual(refusal)
+      expect(yield* atTerminal(`kv get k --out - ${at}`)).toEqual({
+        isDone: true,
+        shown: "typed é"
+      })
+    })
 )
 
-it.live("an export that went through a terminal can be imported", () =>
-  Effect.gen(function* () {
-    const at = ["--endpoint", (yield* servedNode).address]
-    yield* CommandInProcess.run(["kv", "put", "k", "two\nlines", ...at])
-    const { shown: input } = yield* atTerminal(`kv export ${at.join(" ")}`)
-    const { stdout } = yield* CommandInProcess.run(["kv", "import", ...at], { input })
-    expect(stdout).toMatch(/^imported 1 pairs/)
-  })
+it.live(
+  "the output of `kv export` can still be imported after it has passed through a terminal",
+  () =>
+    Effect.gen(function* () {
+      const at = ["--endpoint", (yield* servedNode).address]
+      yield* CommandInProcess.run(["kv", "put", "k", "two\nlines", ...at])
+      const { shown: input } = yield* atTerminal(`kv export ${at.join(" ")}`)
+      const { stdout } = yield* CommandInProcess.run(["kv", "import", ...at], { input })
+      expect(stdout).toMatch(/^imported 1 pairs/)
+    })
 )

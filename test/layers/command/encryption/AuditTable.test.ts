@@ -30,8 +30,8 @@ const linesOf = (cluster: ClusterAudit) =>
     .split("\n")
     .map((line) => line.replace(/ {2,}/g, " | "))
 
-describe("the printed audit", () => {
-  it("says that no plaintext is left, and what the audit does not cover", () => {
+describe("the report of `sealog encryption audit`", () => {
+  it("says that no plaintext is left if every member is clean, and lists what the audit does not cover", () => {
     const cluster = clusterOf(member("n1"), member("n2"))
     expect(isClean(cluster)).toBe(true)
     const lines = linesOf(cluster)
@@ -42,7 +42,7 @@ describe("the printed audit", () => {
     expect(told(cluster)).toMatch(/never encrypted: key names.*\nnot covered by the audit: backups/)
   })
 
-  it("counts plaintext names as a finding only at the level that seals them", () => {
+  it("counts plaintext key names as a problem only if the cluster's level supports encrypting them", () => {
     const names = { ...none, clearCount: 5 }
     expect(isClean(clusterOf(member("n1", { names, sealsNames: false })))).toBe(true)
     const raised = clusterOf(member("n1", { names, sealsNames: true }))
@@ -57,7 +57,7 @@ describe("the printed audit", () => {
     expect(told(lagging)).toContain("n2: has not applied `upgrade finish` yet")
   })
 
-  it("names a plaintext node key, which is a finding only at a level that seals it", () => {
+  it("mentions a plaintext NODE-KEY file, but counts it as a problem only if the cluster's level supports encrypting it", () => {
     const withKey = (nodeKey: NonNullable<MemberAudit["nodeKey"]>) =>
       clusterOf(member("n1", { nodeKey }))
     const early = withKey({ isSealed: false, isSealable: false })
@@ -72,7 +72,7 @@ describe("the printed audit", () => {
     expect(told(unreadable)).toContain("n1: NODE-KEY is missing or cannot be read")
   })
 
-  it("prints each finding once, with the members that it concerns", () => {
+  it("prints each problem once, with the names of the members that have it", () => {
     const clearCount = 2
     const lines = linesOf(
       clusterOf(
@@ -105,15 +105,18 @@ describe("the printed audit", () => {
       /^n2: not audited, .*gone/m
     ],
     [
-      "a list that nobody confirms",
+      "a member list that no leader has confirmed",
       { ...clusterOf(member("n1")), isConfirmed: false },
       /no leader has/
     ],
-    ["a list without members", clusterOf(), /not everything/]
-  ] as const)("is not clean: %s", (_, cluster, sentence) => {
-    expect(isClean(cluster)).toBe(false)
-    expect(told(cluster)).toMatch(sentence)
-  })
+    ["an empty member list", clusterOf(), /not everything/]
+  ] as const)(
+    "does not declare the cluster free of plaintext if the audit is incomplete: %s",
+    (_, cluster, sentence) => {
+      expect(isClean(cluster)).toBe(false)
+      expect(told(cluster)).toMatch(sentence)
+    }
+  )
 
   it.each(FileHistory.reasons)(
     "explains why a log or state file might still hold old plaintext: %s",

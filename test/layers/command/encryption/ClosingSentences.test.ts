@@ -10,8 +10,8 @@ import * as Scrub from "../../../../src/layers/command/encryption/Scrub.ts"
 import * as Process from "../../../support/ProcessSealog.ts"
 import { servedNode } from "../../../support/ServedNode.ts"
 
-describe("the closing sentence", () => {
-  it("of a scrub names the plaintext that stays on each member", () => {
+describe("the final message of an encryption command", () => {
+  it("says, after a scrub, which kinds of plaintext remain on which members", () => {
     const linesOf = (...stays: ReadonlyArray<ReadonlyArray<string> | undefined>) => {
       const members = stays.map((stays, at) => ({ nodeName: `n${at + 1}`, stays }))
       return Scrub.textOf({ cutoverIndex: 5, members } as never)
@@ -27,21 +27,23 @@ describe("the closing sentence", () => {
     ])
   })
 
-  it.live("of a detached rewrite says whether this command started it", () =>
-    Effect.gen(function* () {
-      const { address } = yield* servedNode
-      const run = (...words: ReadonlyArray<string>) =>
-        Effect.map(
-          Process.sealog("encryption", ...words, "--endpoint", address),
-          (end) => end.stdout
-        )
-      yield* run("enable-storage-envelope")
-      expect(yield* run("rewrite", "--detach")).toMatch(/^rewrite started/)
-      expect(yield* run("rewrite", "--detach")).toContain("was already started")
-    })
+  it.live(
+    "says, after `rewrite --detach`, whether this command started the rewrite or it had already been started",
+    () =>
+      Effect.gen(function* () {
+        const { address } = yield* servedNode
+        const run = (...words: ReadonlyArray<string>) =>
+          Effect.map(
+            Process.sealog("encryption", ...words, "--endpoint", address),
+            (end) => end.stdout
+          )
+        yield* run("enable-storage-envelope")
+        expect(yield* run("rewrite", "--detach")).toMatch(/^rewrite started/)
+        expect(yield* run("rewrite", "--detach")).toContain("was already started")
+      })
   )
 
-  it.effect("of a retirement names the members that may still hold the key", () =>
+  it.effect("names, after `retire-dek`, the members that may still hold the retired DEK", () =>
     Effect.gen(function* () {
       const keyId = 7 as KeyId
       const answerTo = Effect.fnUntraced(function* (survey: Effect.Effect<unknown, unknown>) {

@@ -25,8 +25,8 @@ const clusterWithKeys = Effect.gen(function* () {
   return { activeKeyOf, address, retire, run }
 })
 
-describe("retire-dek", () => {
-  it.live("says of an active key that it is active, and which command replaces it", () =>
+describe("`sealog encryption retire-dek`", () => {
+  it.live("refuses to retire an active DEK, and suggests `rotate-dek` to replace it first", () =>
     Effect.gen(function* () {
       const { activeKeyOf, retire, run } = yield* clusterWithKeys
       // Values under it would be found, but no rewrite can end that while the key is active.
@@ -41,7 +41,7 @@ describe("retire-dek", () => {
   )
 
   it.live(
-    "refuses the active key, and suggests `access renew-key`, if the cluster's fingerprint derives from that key",
+    "refuses to retire the active DEK, and suggests `access renew-key`, if the cluster's fingerprint derives from that DEK",
     () =>
       Effect.gen(function* () {
         const { activeKeyOf, retire, run } = yield* clusterWithKeys

@@ -44,28 +44,33 @@ const serve = (script: Omit<Script, "beforeWrite">) =>
     Endpoint.format
   )
 
-describe("slot add", () => {
-  it.live("says at once for which member it waits, and for how long", () =>
-    Effect.gen(function* () {
-      const address = yield* serve({ addSlot: () => Effect.succeed(added), members: () => [away] })
-      const kekFile = join(yield* Process.temporaryDirectory, "kek")
-      writeFileSync(kekFile, Buffer.alloc(32, 1), { mode: 0o600 })
-      const line = ["encryption", "slot", "add", "2027", "--kek-file", kekFile]
-      const running = yield* CommandInProcess.start([...line, "--endpoint", address])
-      expect(yield* running.errorLines(1)).toEqual([
-        "sealog: waiting up to 30 s for n3 to apply the change: n3 does not answer"
-      ])
-      yield* running.interrupt
-      assert.strictEqual((yield* running.end).code, 130)
-    })
+describe("`sealog encryption slot add`, which adds a KEK,", () => {
+  it.live(
+    "prints at once which unreachable member it is waiting for, and how long it will wait",
+    () =>
+      Effect.gen(function* () {
+        const address = yield* serve({
+          addSlot: () => Effect.succeed(added),
+          members: () => [away]
+        })
+        const kekFile = join(yield* Process.temporaryDirectory, "kek")
+        writeFileSync(kekFile, Buffer.alloc(32, 1), { mode: 0o600 })
+        const line = ["encryption", "slot", "add", "2027", "--kek-file", kekFile]
+        const running = yield* CommandInProcess.start([...line, "--endpoint", address])
+        expect(yield* running.errorLines(1)).toEqual([
+          "sealog: waiting up to 30 s for n3 to apply the change: n3 does not answer"
+        ])
+        yield* running.interrupt
+        assert.strictEqual((yield* running.end).code, 130)
+      })
   )
 })
 
-describe("slot add --recovery", () => {
+describe("`sealog encryption slot add --recovery`", () => {
   const line = ["encryption", "slot", "add", "safe", "--recovery"]
   const digits = /^ {2}(\d{6}-){7}\d{6}$/m
 
-  it.live("prints the recovery key before the slot is added", () =>
+  it.live("prints the recovery key before it adds that key's KEK slot to the cluster", () =>
     Effect.gen(function* () {
       const address = yield* serve({ addSlot: () => Effect.never })
       const running = yield* CommandInProcess.start([...line, "--endpoint", address])
@@ -75,25 +80,27 @@ describe("slot add --recovery", () => {
     })
   )
 
-  it.live("with --json prints the key too if it ends while the slot may have been added", () =>
-    Effect.gen(function* () {
-      const asked = yield* Deferred.make<void>()
-      const address = yield* serve({
-        addSlot: () => Effect.andThen(Deferred.succeed(asked, undefined), Effect.never)
+  it.live(
+    "with --json still prints the recovery key if it is interrupted when the KEK slot may already have been added",
+    () =>
+      Effect.gen(function* () {
+        const asked = yield* Deferred.make<void>()
+        const address = yield* serve({
+          addSlot: () => Effect.andThen(Deferred.succeed(asked, undefined), Effect.never)
+        })
+        const running = yield* CommandInProcess.start([...line, "--json", "--endpoint", address])
+        yield* Deferred.await(asked)
+        yield* running.interrupt
+        const ended = yield* running.end
+        expect(Process.json(ended, 130)).toMatchObject({
+          name: "safe",
+          kind: "recovery",
+          recoveryKey: expect.stringMatching(/^(\d{6}-){7}\d{6}$/)
+        })
       })
-      const running = yield* CommandInProcess.start([...line, "--json", "--endpoint", address])
-      yield* Deferred.await(asked)
-      yield* running.interrupt
-      const ended = yield* running.end
-      expect(Process.json(ended, 130)).toMatchObject({
-        name: "safe",
-        kind: "recovery",
-        recoveryKey: expect.stringMatching(/^(\d{6}-){7}\d{6}$/)
-      })
-    })
   )
 
-  it.live("with --json prints no key if the slot is refused", () =>
+  it.live("with --json prints no recovery key if the cluster refuses the new KEK slot", () =>
     Effect.gen(function* () {
       const refusal = new SlotRefused({ slotName: "safe", reason: "nameTaken" })
       const address = yield* serve({ addSlot: () => Effect.fail(refusal) })
@@ -103,7 +110,7 @@ describe("slot add --recovery", () => {
     })
   )
 
-  it.live("prints no recovery key if the slot cannot be added", () =>
+  it.live("prints no recovery key if the KEK slot cannot be added", () =>
     Effect.gen(function* () {
       const { address } = yield* servedNode
       const run = (...words: ReadonlyArray<string>) =>

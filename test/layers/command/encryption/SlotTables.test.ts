@@ -2,12 +2,12 @@
 import { expect, it } from "@effect/vitest"
 import * as SlotTables from "../../../../src/layers/command/encryption/SlotTables.ts"
 
-it("rotate-kek reports a rotation only if it removed a slot", () => {
+it("`rotate-kek` says that the KEK was rotated only if it removed the slot of an old KEK", () => {
   expect(SlotTables.replacementText({ name: "b", removed: [] })).not.toMatch(/rotated|replaced/)
   expect(SlotTables.replacementText({ name: "b", removed: ["a"] })).toMatch(/\(a\).*rotated/)
 })
 
-it("slot remove names the slots that it did not find", () => {
+it("`slot remove` names the requested KEK slots that do not exist", () => {
   expect(SlotTables.removalText(["a", "typo"], ["a"])).toContain("no such slot: typo")
 })
 

@@ -25,7 +25,7 @@ const status = (fields: object) =>
 const node = (id: number, fields: object) =>
   ({ id, nodeName: `n${id}`, role: "voter", isLeader: false, ...fields }) as unknown as SurveyedNode
 
-it("the status prints tables of nodes, keys and cutovers, and names silent members", () => {
+it("`encryption status` prints tables of nodes, DEKs and cutovers, and names the members that did not answer", () => {
   const nodes = [
     node(1, {
       isLeader: true,
@@ -74,7 +74,7 @@ n3 did not answer: no answer within 2000 ms`
   )
 })
 
-it("the status of a plaintext node prints only the table of nodes", () => {
+it("`encryption status` prints only the table of nodes for an unencrypted cluster", () => {
   const plain = status({
     phase: 0,
     keys: [],
@@ -87,7 +87,7 @@ it("the status of a plaintext node prints only the table of nodes", () => {
   expect(text).toContain("plain   plain    clear  open     -       -")
 })
 
-it("after a KEK change, the status names the members that may still need an old KEK", () => {
+it("after a KEK change, `encryption status` names the members that may still need an old KEK", () => {
   const kek = (index: number, isPast: boolean) => ({
     status: status({ kek: { slots: [], index, isPast } })
   })

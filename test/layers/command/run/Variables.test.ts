@@ -15,7 +15,7 @@ const convert = (keys: Record<string, string | Buffer>, options?: Partial<Variab
     Result.merge
   )
 
-it("`run` turns separators in key names into underscores, and changes no value", () => {
+it("`sealog run` turns keys into environment variables, with underscores for the separators in their names and with unchanged values", () => {
   const keys = { NODE_ENV: "", toString: "\ufeffé=\n", ["__proto__"]: "x", DB_PATH: "$HOME" }
   expect(convert({ ...keys, "a/b.c-D": "1" })).toEqual({
     env: { ...keys, a_b_c_D: "1" },
@@ -23,7 +23,7 @@ it("`run` turns separators in key names into underscores, and changes no value",
   })
 })
 
-it("`run` replaces an existing variable only if a flag allows it", () => {
+it("`sealog run` lets a key replace an existing environment variable only if a flag allows it", () => {
   const keys = { A: "1", B: "2", C: "3" }
   const env = { A: "", B: "b", C: "3" }
   expect(convert(keys, { env })).toEqual({ env, keptNames: ["A", "B"] })
@@ -38,7 +38,7 @@ it.each(
   "NODE_OPTIONS LD/PRELOAD DYLD_INSERT_LIBRARIES PATH BASH_ENV PYTHONPATH npm_config_node_options _JAVA_OPTIONS PERL5OPT HOME SEALOG_KEK_COMMAND".split(
     " "
   )
-)("`run` sets %s only if it is allowed by name", (key) => {
+)("`sealog run` sets a dangerous environment variable only if `--allow` names it: %s", (key) => {
   const name = key.replace("/", "_")
   expect(convert({ [key]: "x" }, { override: true, allow: ["ENV"] })).toContain(`--allow ${name}`)
   expect(convert({ [key]: "x" }, { allow: [name] })).toMatchObject({ env: { [name]: "x" } })
@@ -54,7 +54,10 @@ it.each<[Record<string, string | Buffer>, RegExp]>([
   [{ A: "secret\0" }, /NUL/],
   [{ A: Buffer.from("secret\xff", "latin1") }, /UTF-8/],
   [{ A: "secret".padEnd(128 * 1_024 - 2) }, /128 KiB/]
-])("refuses invalid variable %# in one line that omits the value", (keys, sentence) => {
-  expect(convert(keys)).toMatch(sentence)
-  expect(convert(keys)).not.toMatch(/secret|\n/)
-})
+])(
+  "`sealog run` refuses a key or value that cannot become an environment variable, in one line that omits the value (case %#)",
+  (keys, sentence) => {
+    expect(convert(keys)).toMatch(sentence)
+    expect(convert(keys)).not.toMatch(/secret|\n/)
+  }
+)

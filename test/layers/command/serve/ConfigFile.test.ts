@@ -23,39 +23,43 @@ it.live.each([
   'SEALOG_KEK_COMMAND=""',
   "SEALOG_KEK_ENV=",
   "SEALOG_KEK_PKCS11="
-])("the invalid config line %j is refused before a directory is created", (slip) =>
-  Effect.gen(function* () {
-    const folder = yield* temporaryDirectory
-    const [path, directory] = [join(folder, "env"), join(folder, "data")]
-    writeFileSync(path, `# first\r${slip}\rSEALOG_NAME=n1\r`)
-    for (const line of [
-      ["serve", "--listen", "127.0.0.1:0", "--data-dir"],
-      ["snapshot", "restore", path, "--data-dir"],
-      ["recover", "--data-dir", folder, "--into"]
-    ]) {
-      const { code, stderr } = yield* CommandInProcess.run([...line, directory, "--config", path])
-      expect(stderr).toMatch(/line 2: .*\(ConfigFileInvalid\)/)
-      expect(stderr).not.toContain("zqzq")
-      expect([code, existsSync(directory)]).toEqual([1, false])
-    }
-  })
+])(
+  "a config file with an invalid line is refused before the data directory is created: %j",
+  (slip) =>
+    Effect.gen(function* () {
+      const folder = yield* temporaryDirectory
+      const [path, directory] = [join(folder, "env"), join(folder, "data")]
+      writeFileSync(path, `# first\r${slip}\rSEALOG_NAME=n1\r`)
+      for (const line of [
+        ["serve", "--listen", "127.0.0.1:0", "--data-dir"],
+        ["snapshot", "restore", path, "--data-dir"],
+        ["recover", "--data-dir", folder, "--into"]
+      ]) {
+        const { code, stderr } = yield* CommandInProcess.run([...line, directory, "--config", path])
+        expect(stderr).toMatch(/line 2: .*\(ConfigFileInvalid\)/)
+        expect(stderr).not.toContain("zqzq")
+        expect([code, existsSync(directory)]).toEqual([1, false])
+      }
+    })
 )
 
-it.live("refuses an empty KEK variable, and an endless config file", () =>
-  Effect.gen(function* () {
-    const line = [
-      "serve",
-      "--name=n1",
-      "--listen=127.0.0.1:0",
-      "--data-dir",
-      yield* temporaryDirectory
-    ]
-    assertRefused(
-      yield* CommandInProcess.run(line, { environment: { SEALOG_KEK_FILE: "" } }),
-      /the environment.*SEALOG_KEK_FILE is empty/
-    )
-    assertRefused(yield* sealog("status", "--config", "/dev/zero"), /more than 1048576 bytes/)
-  })
+it.live(
+  "a command refuses an empty SEALOG_KEK_FILE variable, and a config file larger than 1 MiB",
+  () =>
+    Effect.gen(function* () {
+      const line = [
+        "serve",
+        "--name=n1",
+        "--listen=127.0.0.1:0",
+        "--data-dir",
+        yield* temporaryDirectory
+      ]
+      assertRefused(
+        yield* CommandInProcess.run(line, { environment: { SEALOG_KEK_FILE: "" } }),
+        /the environment.*SEALOG_KEK_FILE is empty/
+      )
+      assertRefused(yield* sealog("status", "--config", "/dev/zero"), /more than 1048576 bytes/)
+    })
 )
 
 it.each([
@@ -69,12 +73,12 @@ it.each([
   "SEALOG_NAME=n1#first",
   "A=\nB=x=y",
   "SEALOG_KEK_COMMAND=cat 'x y' | tool"
-])("parses the config text %j as Node.js does", (text) => {
+])("a config file is parsed to the same values as by Node.js's `parseEnv`: %j", (text) => {
   expect(Object.fromEntries(ConfigLines.of(text).values)).toEqual({ ...parseEnv(text) })
 })
 
 it.live(
-  "a # in a configured path is part of the path, but starts a comment if the path before it holds data or a KEK",
+  "a # inside a path in the config file is part of the path, unless the text before it names an existing data directory or KEK file",
   () =>
     Effect.gen(function* () {
       const folder = yield* temporaryDirectory

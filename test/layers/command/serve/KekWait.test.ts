@@ -41,23 +41,29 @@ const run = Effect.fnUntraced(function* (
   return { attempts, warnings: lines.length, code: Runtime.getErrorExitCode(failure) }
 })
 
-it.effect("retries the first load of the KEK until its service is back, and no later load", () =>
-  Effect.map(
-    run((attempt) => (attempt === 3 ? undefined : away)),
-    (outcome) => expect(outcome).toMatchObject({ attempts: 4, warnings: 2 })
-  )
+it.effect(
+  "a starting node retries loading the KEK until the key service is back, but does not retry later loads",
+  () =>
+    Effect.map(
+      run((attempt) => (attempt === 3 ? undefined : away)),
+      (outcome) => expect(outcome).toMatchObject({ attempts: 4, warnings: 2 })
+    )
 )
 
-it.effect("exits with 75 if the KEK's service stays unavailable", () =>
-  Effect.map(
-    run(() => away),
-    (outcome) => expect(outcome).toEqual({ attempts: 11, warnings: 10, code: 75 })
-  )
+it.effect(
+  "a starting node exits with 75 if the service that provides its KEK stays unavailable",
+  () =>
+    Effect.map(
+      run(() => away),
+      (outcome) => expect(outcome).toEqual({ attempts: 11, warnings: 10, code: 75 })
+    )
 )
 
-it.effect("never retries a wrong PIN, and exits with 1", () =>
-  Effect.map(
-    run(() => wrongPin),
-    (outcome) => expect(outcome).toEqual({ attempts: 1, warnings: 0, code: 1 })
-  )
+it.effect(
+  "a starting node exits with 1, without a retry, if loading the KEK fails permanently, as with a wrong PIN",
+  () =>
+    Effect.map(
+      run(() => wrongPin),
+      (outcome) => expect(outcome).toEqual({ attempts: 1, warnings: 0, code: 1 })
+    )
 )
