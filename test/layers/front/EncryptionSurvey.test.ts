@@ -54,39 +54,41 @@ const surveyOver = (others: ReadonlyArray<Asked>) => {
   )
 }
 
-describe("the survey of encryption", () => {
-  it.effect("asks all members at once, and names each that did not answer and why", () =>
-    Effect.gen(function* () {
-      const endpoint = "127.0.0.1:7"
-      const others: ReadonlyArray<Asked> = [
-        Effect.succeed(statusOf(2)),
-        Effect.never,
-        Effect.fail(new EndpointUnknown({})),
-        Effect.fail(new EndpointUnreachable({ endpoint, cause: "ECONNREFUSED" })),
-        Effect.fail(new RequestDied({ endpoint, cause: "a bug" })),
-        Effect.succeed(statusOf(9)),
-        Effect.never
-      ]
-      const asking = yield* start(Effect.provide(survey, surveyOver(others)))
-      yield* TestClock.adjust(1_999)
-      expect(asking.pollUnsafe()).toBeUndefined()
-      yield* TestClock.adjust(1)
-      const result = yield* Fiber.join(asking)
-      expect(
-        result.map(({ id, status, unanswered }) => [id, status ?? unanswered?.reason])
-      ).toEqual([
-        [1, statusOf(1)],
-        [2, statusOf(2)],
-        [3, "TimedOut"],
-        [4, "EndpointUnknown"],
-        [5, "EndpointUnreachable"],
-        [6, "RequestDied"],
-        [7, "OtherNode"],
-        [8, "TimedOut"]
-      ])
-      expect(result[4]?.unanswered?.message).toContain("ECONNREFUSED")
-      expect(result[6]?.unanswered?.message).toContain("n9")
-    })
+describe("the query for every member's encryption status", () => {
+  it.effect(
+    "asks all members concurrently, and names each member that did not answer, with the reason",
+    () =>
+      Effect.gen(function* () {
+        const endpoint = "127.0.0.1:7"
+        const others: ReadonlyArray<Asked> = [
+          Effect.succeed(statusOf(2)),
+          Effect.never,
+          Effect.fail(new EndpointUnknown({})),
+          Effect.fail(new EndpointUnreachable({ endpoint, cause: "ECONNREFUSED" })),
+          Effect.fail(new RequestDied({ endpoint, cause: "a bug" })),
+          Effect.succeed(statusOf(9)),
+          Effect.never
+        ]
+        const asking = yield* start(Effect.provide(survey, surveyOver(others)))
+        yield* TestClock.adjust(1_999)
+        expect(asking.pollUnsafe()).toBeUndefined()
+        yield* TestClock.adjust(1)
+        const result = yield* Fiber.join(asking)
+        expect(
+          result.map(({ id, status, unanswered }) => [id, status ?? unanswered?.reason])
+        ).toEqual([
+          [1, statusOf(1)],
+          [2, statusOf(2)],
+          [3, "TimedOut"],
+          [4, "EndpointUnknown"],
+          [5, "EndpointUnreachable"],
+          [6, "RequestDied"],
+          [7, "OtherNode"],
+          [8, "TimedOut"]
+        ])
+        expect(result[4]?.unanswered?.message).toContain("ECONNREFUSED")
+        expect(result[6]?.unanswered?.message).toContain("n9")
+      })
   )
 
   it.effect("leaves out the status of another node that answers at a member's address", () =>
@@ -97,38 +99,40 @@ describe("the survey of encryption", () => {
     })
   )
 
-  it.effect("is the same at every node, and still works when a member is down", () =>
-    Effect.gen(function* () {
-      const { at, cluster, followers, leader, stop } = yield* elected()
-      yield* inTime(at(followers[0], enableStorage))
-      const { cutoverIndex } = yield* inTime(at(followers[1], cutOver))
-      for (const asked of founders) {
-        const nodes = yield* inTime(at(asked, survey))
-        expect(nodes.map(({ nodeName, status }) => [nodeName, status?.nodeName])).toEqual(
-          founders.map((name) => [name, name])
-        )
-        for (const { nodeName, status } of nodes) {
-          expect(status).toMatchObject({
-            phase: 2,
-            hasKek: true,
-            cutoverIndex,
-            isWrapFlagSet: true,
-            isBarrierClosed: false
-          })
-          expect(status!.keys.map(({ isActive }) => isActive)).toEqual([true, true])
-          // The leader has sealed and has run the cutover; the others have done neither.
-          const isLeader = nodeName === leader
-          expect(status!.localEpoch).toBe(isLeader ? 1 : undefined)
-          expect(status!.lastCutover?.ended?.end).toBe(isLeader ? "CutOver" : undefined)
+  it.effect(
+    "returns all members' statuses whichever node is asked, and the remaining statuses when the leader is down",
+    () =>
+      Effect.gen(function* () {
+        const { at, cluster, followers, leader, stop } = yield* elected()
+        yield* inTime(at(followers[0], enableStorage))
+        const { cutoverIndex } = yield* inTime(at(followers[1], cutOver))
+        for (const asked of founders) {
+          const nodes = yield* inTime(at(asked, survey))
+          expect(nodes.map(({ nodeName, status }) => [nodeName, status?.nodeName])).toEqual(
+            founders.map((name) => [name, name])
+          )
+          for (const { nodeName, status } of nodes) {
+            expect(status).toMatchObject({
+              phase: 2,
+              hasKek: true,
+              cutoverIndex,
+              isWrapFlagSet: true,
+              isBarrierClosed: false
+            })
+            expect(status!.keys.map(({ isActive }) => isActive)).toEqual([true, true])
+            // The leader has sealed and has run the cutover; the others have done neither.
+            const isLeader = nodeName === leader
+            expect(status!.localEpoch).toBe(isLeader ? 1 : undefined)
+            expect(status!.lastCutover?.ended?.end).toBe(isLeader ? "CutOver" : undefined)
+          }
         }
-      }
-      yield* stop(leader)
-      const remaining = yield* inTime(at(followers[0], survey))
-      assert.deepStrictEqual(
-        remaining.filter(({ status }) => status === undefined).map(({ nodeName }) => nodeName),
-        [leader]
-      )
-      assert.include(cluster.openNames, followers[0])
-    })
+        yield* stop(leader)
+        const remaining = yield* inTime(at(followers[0], survey))
+        assert.deepStrictEqual(
+          remaining.filter(({ status }) => status === undefined).map(({ nodeName }) => nodeName),
+          [leader]
+        )
+        assert.include(cluster.openNames, followers[0])
+      })
   )
 })

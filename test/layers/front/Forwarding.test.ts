@@ -86,7 +86,7 @@ describe("a node that does not lead", () => {
     })
   )
 
-  it.live("retries the leader's temporary refusals", () =>
+  it.live("retries a forwarded write that the leader refuses temporarily", () =>
     Effect.gen(function* () {
       const refusals = [
         new LeaderNotReady({ awaits: "noop" }),
@@ -104,67 +104,71 @@ describe("a node that does not lead", () => {
     })
   )
 
-  it.live("waits for a leader that cannot be reached yet: nothing was sent", () =>
-    Effect.gen(function* () {
-      let endpoint: Endpoint | undefined
-      let attempts = 0
-      const script = following(() => endpoint)
-      const follower = yield* serve({
-        ...script,
-        beforeWrite: Effect.tapError(script.beforeWrite, () =>
-          Effect.sync(() => {
-            attempts += 1
-          })
-        )
+  it.live(
+    "keeps a write waiting while the leader is unreachable, and forwards it once the leader can be reached",
+    () =>
+      Effect.gen(function* () {
+        let endpoint: Endpoint | undefined
+        let attempts = 0
+        const script = following(() => endpoint)
+        const follower = yield* serve({
+          ...script,
+          beforeWrite: Effect.tapError(script.beforeWrite, () =>
+            Effect.sync(() => {
+              attempts += 1
+            })
+          )
+        })
+        const client = yield* PlainClient.connect(follower)
+        const writing = yield* Effect.forkChild(client.put("k", "v"), { startImmediately: true })
+        yield* Effect.promise(async () => {
+          while (attempts < 2) await new Promise((resolve) => setImmediate(resolve))
+        })
+        const scope = yield* Scope.make()
+        const gone = yield* Scope.provide(serve({ beforeWrite: Effect.void }), scope)
+        yield* Scope.close(scope, Exit.void)
+        endpoint = gone
+        const attemptsSoFar = attempts
+        yield* Effect.promise(async () => {
+          while (attempts < attemptsSoFar + 2) await new Promise((resolve) => setImmediate(resolve))
+        })
+        yield* serve({ beforeWrite: Effect.void }, { port: gone.port })
+        assert.deepStrictEqual(yield* Fiber.join(writing), { revision: 1 })
       })
-      const client = yield* PlainClient.connect(follower)
-      const writing = yield* Effect.forkChild(client.put("k", "v"), { startImmediately: true })
-      yield* Effect.promise(async () => {
-        while (attempts < 2) await new Promise((resolve) => setImmediate(resolve))
-      })
-      const scope = yield* Scope.make()
-      const gone = yield* Scope.provide(serve({ beforeWrite: Effect.void }), scope)
-      yield* Scope.close(scope, Exit.void)
-      endpoint = gone
-      const attemptsSoFar = attempts
-      yield* Effect.promise(async () => {
-        while (attempts < attemptsSoFar + 2) await new Promise((resolve) => setImmediate(resolve))
-      })
-      yield* serve({ beforeWrite: Effect.void }, { port: gone.port })
-      assert.deepStrictEqual(yield* Fiber.join(writing), { revision: 1 })
-    })
   )
 
-  it.live("retries a rotation of the same key until its outcome is known", () =>
-    Effect.gen(function* () {
-      const requests: Array<RotateRequest> = []
-      const started = yield* Deferred.make<void>()
-      const at = yield* serve({
-        beforeWrite: Effect.void,
-        rotateDek: ({ purpose, replaces }) =>
-          Effect.suspend((): Effect.Effect<DekRotated, RotateFailure> => {
-            requests.push({ purpose, ...(replaces === undefined ? {} : { replaces }) })
-            if (requests.length === 1) {
-              return Effect.andThen(Deferred.succeed(started, undefined), Effect.never)
-            }
-            if (requests.length === 2) return Effect.fail(new ProposalSuperseded({ index: 4 }))
-            if (requests.length === 3) return Effect.fail(new LeaderNotReady({ awaits: "noop" }))
-            return Effect.succeed(rotated)
-          })
+  it.live(
+    "retries a forwarded DEK rotation, always naming the same DEK to replace, until the outcome is known",
+    () =>
+      Effect.gen(function* () {
+        const requests: Array<RotateRequest> = []
+        const started = yield* Deferred.make<void>()
+        const at = yield* serve({
+          beforeWrite: Effect.void,
+          rotateDek: ({ purpose, replaces }) =>
+            Effect.suspend((): Effect.Effect<DekRotated, RotateFailure> => {
+              requests.push({ purpose, ...(replaces === undefined ? {} : { replaces }) })
+              if (requests.length === 1) {
+                return Effect.andThen(Deferred.succeed(started, undefined), Effect.never)
+              }
+              if (requests.length === 2) return Effect.fail(new ProposalSuperseded({ index: 4 }))
+              if (requests.length === 3) return Effect.fail(new LeaderNotReady({ awaits: "noop" }))
+              return Effect.succeed(rotated)
+            })
+        })
+        const way = yield* proxy(at)
+        let endpoint = way.endpoint
+        const client = yield* PlainClient.connect(yield* serve(following(() => endpoint)))
+        const rotating = yield* Effect.forkChild(client.rotateDek({ purpose: "raft" }), {
+          startImmediately: true
+        })
+        yield* Deferred.await(started)
+        endpoint = at
+        yield* way.cut
+        assert.deepStrictEqual(yield* Fiber.join(rotating), rotated)
+        const same = { purpose: "raft", replaces: 7 as KeyId } as const
+        assert.deepStrictEqual(requests, [same, same, same, same], "the active one, fixed before")
       })
-      const way = yield* proxy(at)
-      let endpoint = way.endpoint
-      const client = yield* PlainClient.connect(yield* serve(following(() => endpoint)))
-      const rotating = yield* Effect.forkChild(client.rotateDek({ purpose: "raft" }), {
-        startImmediately: true
-      })
-      yield* Deferred.await(started)
-      endpoint = at
-      yield* way.cut
-      assert.deepStrictEqual(yield* Fiber.join(rotating), rotated)
-      const same = { purpose: "raft", replaces: 7 as KeyId } as const
-      assert.deepStrictEqual(requests, [same, same, same, same], "the active one, fixed before")
-    })
   )
 
   it.live("retries enabling the storage envelope until it succeeds", () =>
@@ -198,20 +202,22 @@ describe("a node that does not lead", () => {
     })
   )
 
-  it.live("fails with RotationOutcomeUnknown, naming the key, if a rotation times out", () =>
-    Effect.gen(function* () {
-      const leader = yield* serve({ beforeWrite: Effect.void, rotateDek: () => Effect.never })
-      const follower = yield* serve(
-        following(() => leader),
-        { proposalTimeoutMillis: 1 }
-      )
-      const client = yield* PlainClient.connect(follower)
-      const request = { purpose: "raft", replaces: 9 as KeyId } as const
-      const failure = yield* Effect.flip(client.rotateDek(request))
-      assert.instanceOf(failure, RotationOutcomeUnknown)
-      assert.strictEqual(failure.replaces, 9)
-      assert.include(failure.message, "--replaces 9")
-    })
+  it.live(
+    "fails with RotationOutcomeUnknown, naming the DEK, if a forwarded DEK rotation times out",
+    () =>
+      Effect.gen(function* () {
+        const leader = yield* serve({ beforeWrite: Effect.void, rotateDek: () => Effect.never })
+        const follower = yield* serve(
+          following(() => leader),
+          { proposalTimeoutMillis: 1 }
+        )
+        const client = yield* PlainClient.connect(follower)
+        const request = { purpose: "raft", replaces: 9 as KeyId } as const
+        const failure = yield* Effect.flip(client.rotateDek(request))
+        assert.instanceOf(failure, RotationOutcomeUnknown)
+        assert.strictEqual(failure.replaces, 9)
+        assert.include(failure.message, "--replaces 9")
+      })
   )
 
   it.live(
@@ -248,68 +254,76 @@ describe("a node that does not lead", () => {
       })
   )
 
-  it.live("holds a new write for the next leader while the current leader stops", () =>
-    Effect.gen(function* () {
-      const started = yield* Deferred.make<void>()
-      const gate = yield* Deferred.make<void>()
-      const scope = yield* Scope.make()
-      const stopping = yield* Scope.provide(
-        serve({
-          beforeWrite: Effect.andThen(Deferred.succeed(started, undefined), Deferred.await(gate))
-        }),
-        scope
-      )
-      const next = yield* serve({ beforeWrite: Effect.void })
-      let leader = stopping
-      let attempts = 0
-      const script = following(() => leader)
-      const follower = yield* serve({
-        ...script,
-        beforeWrite: Effect.tapError(script.beforeWrite, () =>
-          Effect.sync(() => {
-            attempts += 1
-          })
+  it.live(
+    "keeps a new write waiting while the leader shuts down, and then forwards it to the next leader",
+    () =>
+      Effect.gen(function* () {
+        const started = yield* Deferred.make<void>()
+        const gate = yield* Deferred.make<void>()
+        const scope = yield* Scope.make()
+        const stopping = yield* Scope.provide(
+          serve({
+            beforeWrite: Effect.andThen(Deferred.succeed(started, undefined), Deferred.await(gate))
+          }),
+          scope
         )
+        const next = yield* serve({ beforeWrite: Effect.void })
+        let leader = stopping
+        let attempts = 0
+        const script = following(() => leader)
+        const follower = yield* serve({
+          ...script,
+          beforeWrite: Effect.tapError(script.beforeWrite, () =>
+            Effect.sync(() => {
+              attempts += 1
+            })
+          )
+        })
+        const client = yield* PlainClient.connect(follower)
+        const first = yield* Effect.forkChild(client.put("k", "1"), { startImmediately: true })
+        yield* Deferred.await(started)
+        const closing = yield* Effect.forkChild(Scope.close(scope, Exit.void), {
+          startImmediately: true
+        })
+        const second = yield* Effect.forkChild(client.put("k", "2"), { startImmediately: true })
+        yield* Effect.promise(async () => {
+          while (attempts < 4) await new Promise((resolve) => setImmediate(resolve))
+        })
+        leader = next
+        assert.deepStrictEqual(
+          yield* Fiber.join(second),
+          { revision: 1 as never },
+          "at the next one"
+        )
+        yield* Deferred.succeed(gate, undefined)
+        assert.deepStrictEqual(yield* Fiber.join(first), { revision: 1 as never }, "it was begun")
+        yield* Fiber.join(closing)
       })
-      const client = yield* PlainClient.connect(follower)
-      const first = yield* Effect.forkChild(client.put("k", "1"), { startImmediately: true })
-      yield* Deferred.await(started)
-      const closing = yield* Effect.forkChild(Scope.close(scope, Exit.void), {
-        startImmediately: true
-      })
-      const second = yield* Effect.forkChild(client.put("k", "2"), { startImmediately: true })
-      yield* Effect.promise(async () => {
-        while (attempts < 4) await new Promise((resolve) => setImmediate(resolve))
-      })
-      leader = next
-      assert.deepStrictEqual(yield* Fiber.join(second), { revision: 1 as never }, "at the next one")
-      yield* Deferred.succeed(gate, undefined)
-      assert.deepStrictEqual(yield* Fiber.join(first), { revision: 1 as never }, "it was begun")
-      yield* Fiber.join(closing)
-    })
   )
 
-  it.live("fails a write if the leader stops during it, or never answers", () =>
-    Effect.gen(function* () {
-      const stops = { beforeWrite: Effect.never }
-      const scope = yield* Scope.make()
-      const at = yield* Scope.provide(serve(stops, { proposalTimeoutMillis: 50 }), scope)
-      const follower = yield* serve(following(() => at))
-      const client = yield* PlainClient.connect(follower)
-      const writing = yield* Effect.forkChild(Effect.flip(client.put("k", "v")), {
-        startImmediately: true
-      })
-      yield* Scope.close(scope, Exit.void)
-      assert.include(["LeaderLost", "NotLeader"], (yield* Fiber.join(writing))._tag)
+  it.live(
+    "fails a forwarded write if the leader shuts down before it answers, or never answers",
+    () =>
+      Effect.gen(function* () {
+        const stops = { beforeWrite: Effect.never }
+        const scope = yield* Scope.make()
+        const at = yield* Scope.provide(serve(stops, { proposalTimeoutMillis: 50 }), scope)
+        const follower = yield* serve(following(() => at))
+        const client = yield* PlainClient.connect(follower)
+        const writing = yield* Effect.forkChild(Effect.flip(client.put("k", "v")), {
+          startImmediately: true
+        })
+        yield* Scope.close(scope, Exit.void)
+        assert.include(["LeaderLost", "NotLeader"], (yield* Fiber.join(writing))._tag)
 
-      const never = yield* clientOfFollower(stops, {
-        leader: { proposalTimeoutMillis: 50 },
-        follower: { proposalTimeoutMillis: 50 }
+        const never = yield* clientOfFollower(stops, {
+          leader: { proposalTimeoutMillis: 50 },
+          follower: { proposalTimeoutMillis: 50 }
+        })
+        const failure = yield* Effect.flip(never.put("k", "v"))
+        assert.instanceOf(failure, LeaderLost)
+        assert.include(failure.message, "no answer within 100 ms")
       })
-      const failure = yield* Effect.flip(never.put("k", "v"))
-      assert.instanceOf(failure, LeaderLost)
-      assert.include(failure.message, "no answer within 100 ms")
-    })
   )
 
   it.live("cancels the request at the leader when its caller is interrupted", () =>
@@ -329,51 +343,55 @@ describe("a node that does not lead", () => {
     })
   )
 
-  it.live("never forwards a request twice, even if two nodes follow each other", () =>
-    Effect.gen(function* () {
-      const counts = { own: 0, forwarded: 0 }
-      let other: Endpoint | undefined
-      const follower = (
-        endpoint: () => Endpoint | undefined,
-        who: { readonly memberId: number; readonly leader: number }
-      ) => {
-        const count = Effect.flatMap(ForwardedRequest, (isForwarded) => {
-          counts[isForwarded ? "forwarded" : "own"] += 1
-          return Effect.fail(new NotLeader({ leader: who.leader }))
-        })
-        const script = { ...following(endpoint, who), beforeWrite: count }
-        return serve(script, { proposalTimeoutMillis: 100 })
-      }
-      const first = yield* follower(() => other, { memberId: 1, leader: 2 })
-      const second = yield* follower(() => first, { memberId: 2, leader: 1 })
-      other = second
-      const client = yield* PlainClient.connect(first)
-      const failure = yield* Effect.flip(client.put("k", "v"))
-      assert.instanceOf(failure, NotLeader)
-      assert.isUndefined(failure.leader)
-      assert.strictEqual(counts.forwarded, counts.own, "once for each attempt of the first")
-    })
+  it.live(
+    "never forwards an already forwarded request, even if two nodes each believe that the other is the leader",
+    () =>
+      Effect.gen(function* () {
+        const counts = { own: 0, forwarded: 0 }
+        let other: Endpoint | undefined
+        const follower = (
+          endpoint: () => Endpoint | undefined,
+          who: { readonly memberId: number; readonly leader: number }
+        ) => {
+          const count = Effect.flatMap(ForwardedRequest, (isForwarded) => {
+            counts[isForwarded ? "forwarded" : "own"] += 1
+            return Effect.fail(new NotLeader({ leader: who.leader }))
+          })
+          const script = { ...following(endpoint, who), beforeWrite: count }
+          return serve(script, { proposalTimeoutMillis: 100 })
+        }
+        const first = yield* follower(() => other, { memberId: 1, leader: 2 })
+        const second = yield* follower(() => first, { memberId: 2, leader: 1 })
+        other = second
+        const client = yield* PlainClient.connect(first)
+        const failure = yield* Effect.flip(client.put("k", "v"))
+        assert.instanceOf(failure, NotLeader)
+        assert.isUndefined(failure.leader)
+        assert.strictEqual(counts.forwarded, counts.own, "once for each attempt of the first")
+      })
   )
 
-  it.live("shares one connection among its requests, and forgets one that has ended", () =>
-    Effect.gen(function* () {
-      const leader = yield* serve({ beforeWrite: Effect.void })
-      const way = yield* proxy(leader)
-      const follower = yield* serve(following(() => way.endpoint))
-      const client = yield* PlainClient.connect(follower)
-      const puts = (count: number) =>
-        Effect.all(
-          Array.from({ length: count }, (_, at) => client.put(`k${at}`, "v")),
-          { concurrency: "unbounded" }
-        )
-      yield* puts(50)
-      assert.strictEqual(way.connectionCount(), 1)
-      yield* way.cut
-      const result = yield* Effect.exit(puts(1))
-      // The follower may not have noticed the cut yet. Then it reports that the outcome is unknown.
-      if (Exit.isFailure(result)) assert.instanceOf(yield* Effect.flip(result), LeaderLost)
-      yield* puts(50)
-      assert.strictEqual(way.connectionCount(), 1)
-    })
+  it.live(
+    "forwards all requests over one connection to the leader, and opens a new connection if that one is cut",
+    () =>
+      Effect.gen(function* () {
+        const leader = yield* serve({ beforeWrite: Effect.void })
+        const way = yield* proxy(leader)
+        const follower = yield* serve(following(() => way.endpoint))
+        const client = yield* PlainClient.connect(follower)
+        const puts = (count: number) =>
+          Effect.all(
+            Array.from({ length: count }, (_, at) => client.put(`k${at}`, "v")),
+            { concurrency: "unbounded" }
+          )
+        yield* puts(50)
+        assert.strictEqual(way.connectionCount(), 1)
+        yield* way.cut
+        const result = yield* Effect.exit(puts(1))
+        // The follower may not have noticed the cut yet. Then it reports that the outcome is unknown.
+        if (Exit.isFailure(result)) assert.instanceOf(yield* Effect.flip(result), LeaderLost)
+        yield* puts(50)
+        assert.strictEqual(way.connectionCount(), 1)
+      })
   )
 })

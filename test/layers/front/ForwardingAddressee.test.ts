@@ -69,40 +69,44 @@ describe("a forwarded request", () => {
     )
   }
 
-  it.live("waits at the node that forwards it, until the leader is found again", () =>
-    Effect.gen(function* () {
-      const stranger = acceptingLeader({ clusterId: "2".repeat(32) })
-      const own = acceptingLeader()
-      let leader = yield* serve(stranger.script)
-      let attempts = 0
-      const script = following(() => leader)
-      const beforeWrite = Effect.tapError(script.beforeWrite, () =>
-        Effect.sync(() => {
-          attempts += 1
+  it.live(
+    "that reaches a node of another cluster is retried by the follower until it reaches the real leader",
+    () =>
+      Effect.gen(function* () {
+        const stranger = acceptingLeader({ clusterId: "2".repeat(32) })
+        const own = acceptingLeader()
+        let leader = yield* serve(stranger.script)
+        let attempts = 0
+        const script = following(() => leader)
+        const beforeWrite = Effect.tapError(script.beforeWrite, () =>
+          Effect.sync(() => {
+            attempts += 1
+          })
+        )
+        const client = yield* PlainClient.connect(yield* serve({ ...script, beforeWrite }))
+        const writing = yield* Effect.forkChild(client.put("k", "v"), { startImmediately: true })
+        const isWaiting = () => writing.pollUnsafe() === undefined
+        yield* Effect.promise(async () => {
+          while (attempts < 3 && isWaiting()) await new Promise((resolve) => setImmediate(resolve))
         })
-      )
-      const client = yield* PlainClient.connect(yield* serve({ ...script, beforeWrite }))
-      const writing = yield* Effect.forkChild(client.put("k", "v"), { startImmediately: true })
-      const isWaiting = () => writing.pollUnsafe() === undefined
-      yield* Effect.promise(async () => {
-        while (attempts < 3 && isWaiting()) await new Promise((resolve) => setImmediate(resolve))
+        leader = yield* serve(own.script)
+        assert.deepStrictEqual(yield* Fiber.join(writing), { revision: 1 as never })
+        assert.deepStrictEqual([stranger.done.count, own.done.count], [0, 1])
       })
-      leader = yield* serve(own.script)
-      assert.deepStrictEqual(yield* Fiber.join(writing), { revision: 1 as never })
-      assert.deepStrictEqual([stranger.done.count, own.done.count], [0, 1])
-    })
   )
 
-  it.live("names the cluster and the member, and is served where both are right", () =>
-    Effect.gen(function* () {
-      const { done, script } = acceptingLeader({
-        clusterId: "0123456789abcdef".repeat(2),
-        memberId: 12
+  it.live(
+    "is served if its header names the cluster id and the member id of the receiving node",
+    () =>
+      Effect.gen(function* () {
+        const { done, script } = acceptingLeader({
+          clusterId: "0123456789abcdef".repeat(2),
+          memberId: 12
+        })
+        const connection = yield* opened(yield* serve(script))
+        yield* markedPut(connection, "0123456789abcdef0123456789abcdef/12")
+        assert.strictEqual(done.count, 1)
       })
-      const connection = yield* opened(yield* serve(script))
-      yield* markedPut(connection, "0123456789abcdef0123456789abcdef/12")
-      assert.strictEqual(done.count, 1)
-    })
   )
 
   it.live(

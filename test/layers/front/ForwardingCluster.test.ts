@@ -6,27 +6,29 @@ import { KvStore } from "../../../src/services/requests/KvStore.ts"
 import { elected, founders, inTime } from "../../support/FrontedCluster.ts"
 import { enableStorage, get, put, text } from "../../support/NodeCalls.ts"
 
-describe("nodes that forward to each other", () => {
-  it.effect("answer writes and linearizable reads alike, whoever leads", () =>
-    Effect.gen(function* () {
-      const { at, cluster, followers, leader } = yield* elected()
-      const order = [followers[0], leader, followers[1]]
-      for (const [written, name] of order.entries()) {
-        assert.deepStrictEqual(yield* inTime(at(name, put("k", `${written}`))), {
-          revision: (written + 1) as never
-        })
-        for (const reader of founders) {
-          assert.strictEqual(yield* inTime(at(reader, get("k"))), `${written}`)
+describe("the nodes of a cluster that forward requests to their leader", () => {
+  it.effect(
+    "each serve writes and linearizable reads, whether they are the leader or a follower",
+    () =>
+      Effect.gen(function* () {
+        const { at, cluster, followers, leader } = yield* elected()
+        const order = [followers[0], leader, followers[1]]
+        for (const [written, name] of order.entries()) {
+          assert.deepStrictEqual(yield* inTime(at(name, put("k", `${written}`))), {
+            revision: (written + 1) as never
+          })
+          for (const reader of founders) {
+            assert.strictEqual(yield* inTime(at(reader, get("k"))), `${written}`)
+          }
         }
-      }
-      const enabled = yield* inTime(at(followers[0], enableStorage))
-      assert.isFalse(enabled.wasAlreadyActive)
-      assert.isTrue((yield* inTime(at(leader, enableStorage))).wasAlreadyActive)
-      assert.strictEqual(cluster.readyLeader(), leader)
-    })
+        const enabled = yield* inTime(at(followers[0], enableStorage))
+        assert.isFalse(enabled.wasAlreadyActive)
+        assert.isTrue((yield* inTime(at(leader, enableStorage))).wasAlreadyActive)
+        assert.strictEqual(cluster.readyLeader(), leader)
+      })
   )
 
-  it.effect("open and close sessions for their clients, whoever leads", () =>
+  it.effect("let a client open, use and close one session through different followers", () =>
     Effect.gen(function* () {
       const { at, followers, leader } = yield* elected()
       const sessionId = SessionId.make("5e".repeat(16))

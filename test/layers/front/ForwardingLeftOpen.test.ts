@@ -58,27 +58,29 @@ describe("a follower whose forwarded request has an unknown outcome", () => {
       })
   )
 
-  it.live("names the key if the leader that proposed the rotation is deposed", () =>
-    Effect.gen(function* () {
-      const cause = "a snapshot covers it"
-      let attempts = 0
-      const { client } = yield* leaderThatGoes({
-        beforeWrite: Effect.void,
-        rotateDek: ({ purpose }) =>
-          Effect.suspend((): Effect.Effect<DekRotated, RotateFailure> => {
-            attempts += 1
-            return Effect.fail(
-              attempts === 1
-                ? new RotationOutcomeUnknown({ purpose, replaces: 7, cause })
-                : new NotLeader({ leader: 3 })
-            )
-          })
+  it.live(
+    "fails with RotationOutcomeUnknown, naming the data key, if the leader that proposed the rotation is deposed",
+    () =>
+      Effect.gen(function* () {
+        const cause = "a snapshot covers it"
+        let attempts = 0
+        const { client } = yield* leaderThatGoes({
+          beforeWrite: Effect.void,
+          rotateDek: ({ purpose }) =>
+            Effect.suspend((): Effect.Effect<DekRotated, RotateFailure> => {
+              attempts += 1
+              return Effect.fail(
+                attempts === 1
+                  ? new RotationOutcomeUnknown({ purpose, replaces: 7, cause })
+                  : new NotLeader({ leader: 3 })
+              )
+            })
+        })
+        const failure = yield* Effect.flip(client.rotateDek({ purpose: "raft" }))
+        assert.instanceOf(failure, RotationOutcomeUnknown)
+        assert.strictEqual(failure.replaces, 7)
+        assert.strictEqual(failure.cause, cause)
       })
-      const failure = yield* Effect.flip(client.rotateDek({ purpose: "raft" }))
-      assert.instanceOf(failure, RotationOutcomeUnknown)
-      assert.strictEqual(failure.replaces, 7)
-      assert.strictEqual(failure.cause, cause)
-    })
   )
 
   it.live("fails with LeaderLost if the leader is lost while it enables encryption", () =>

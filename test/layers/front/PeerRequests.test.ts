@@ -61,7 +61,7 @@ const put = (connection: MemberConnection["Service"]) =>
     rpc.KvPut({ key: new Uint8Array([1]), value: new Uint8Array([2]) })
   )
 
-describe("requests on the peer port", () => {
+describe("requests that one member sends to another member's peer port", () => {
   it.live("are refused once their sender is no longer a member", () =>
     Effect.gen(function* () {
       const { connection, one, two } = yield* open({ beforeWrite: Effect.void })
@@ -76,44 +76,48 @@ describe("requests on the peer port", () => {
     })
   )
 
-  it.live("are still answered once their member has another key", () =>
-    Effect.gen(function* () {
-      const started = yield* Deferred.make<void>()
-      const goesOn = yield* Deferred.make<void>()
-      const beforeWrite = Effect.andThen(
-        Deferred.succeed(started, undefined),
-        Deferred.await(goesOn)
-      )
-      const { connection, one, two } = yield* open({ beforeWrite })
-      const writing = yield* Effect.forkScoped(put(connection))
-      yield* Deferred.await(started)
-      const { pin } = identityOf(3)
-      two.post.transport.setPeers([{ ...peerOf(1, one.address.port), pin }], allKnown)
-      // The write outlasts the time in which the old key may send requests.
-      yield* Effect.sleep(3_500)
-      yield* Deferred.succeed(goesOn, undefined)
-      assert.hasAnyKeys(yield* Fiber.join(writing), ["revision"])
-    })
-  )
-
-  it.live("go to a member whose key is replaced while it is dialled", () =>
-    Effect.gen(function* () {
-      const { asked, connection } = yield* open({ beforeWrite: Effect.void })
-      const way = asked.wayTo(2 as MemberId)!
-      let isReplaced = false
-      const refused = Effect.suspend(() => {
-        isReplaced = true
-        const about = { peer: "n2" as NodeName, memberId: 2 as MemberId }
-        return Effect.fail(new PeerRefused({ reason: "otherKey", ...about }))
+  it.live(
+    "are still answered if the sender's node key is replaced while they are in progress",
+    () =>
+      Effect.gen(function* () {
+        const started = yield* Deferred.make<void>()
+        const goesOn = yield* Deferred.make<void>()
+        const beforeWrite = Effect.andThen(
+          Deferred.succeed(started, undefined),
+          Deferred.await(goesOn)
+        )
+        const { connection, one, two } = yield* open({ beforeWrite })
+        const writing = yield* Effect.forkScoped(put(connection))
+        yield* Deferred.await(started)
+        const { pin } = identityOf(3)
+        two.post.transport.setPeers([{ ...peerOf(1, one.address.port), pin }], allKnown)
+        // The write outlasts the time in which the old key may send requests.
+        yield* Effect.sleep(3_500)
+        yield* Deferred.succeed(goesOn, undefined)
+        assert.hasAnyKeys(yield* Fiber.join(writing), ["revision"])
       })
-      const keys = { own: undefined, expected: identityOf(3).pin }
-      asked.dialledBy(() => (isReplaced ? way : { ...way, connect: refused, keys }))
-      assert.hasAnyKeys(yield* put(connection), ["revision"])
-      assert.isTrue(isReplaced)
-    })
   )
 
-  it.live("are refused from a member without a pin", () =>
+  it.live(
+    "succeed even if the recipient's node key is replaced while the sender is connecting",
+    () =>
+      Effect.gen(function* () {
+        const { asked, connection } = yield* open({ beforeWrite: Effect.void })
+        const way = asked.wayTo(2 as MemberId)!
+        let isReplaced = false
+        const refused = Effect.suspend(() => {
+          isReplaced = true
+          const about = { peer: "n2" as NodeName, memberId: 2 as MemberId }
+          return Effect.fail(new PeerRefused({ reason: "otherKey", ...about }))
+        })
+        const keys = { own: undefined, expected: identityOf(3).pin }
+        asked.dialledBy(() => (isReplaced ? way : { ...way, connect: refused, keys }))
+        assert.hasAnyKeys(yield* put(connection), ["revision"])
+        assert.isTrue(isReplaced)
+      })
+  )
+
+  it.live("are refused if the recipient has no pin for the sender's node key", () =>
     Effect.gen(function* () {
       const { connection, one, two } = yield* open({ beforeWrite: Effect.void })
       two.post.transport.setPeers([peerOf(1, one.address.port)], allKnown)

@@ -39,9 +39,9 @@ const request = <E>(refusal: E) => {
   return { state, effect }
 }
 
-describe("RetryPolicies", () => {
+describe("a node's retry policy for requests", () => {
   it.effect(
-    "holds a request that a cutover has refused, and retries it once when the barrier opens",
+    "holds a request that was refused during a cutover, and retries it once when the quiescence barrier opens",
     () =>
       Effect.gen(function* () {
         const barrier = yield* QuiescenceBarrier
@@ -58,61 +58,67 @@ describe("RetryPolicies", () => {
       }).pipe(Effect.provide(services))
   )
 
-  it.effect("answers with the refusal once the time is up", () =>
-    Effect.gen(function* () {
-      const barrier = yield* QuiescenceBarrier
-      const { duringCutover } = yield* RetryPolicies.make
-      const { effect, state } = request(new CutoverInFlight({}))
-      barrier.close()
-      const fiber = yield* Effect.forkChild(Effect.flip(duringCutover(effect)), {
-        startImmediately: true
-      })
-      yield* TestClock.adjust(timeoutMillis)
-      assert.instanceOf(yield* Fiber.join(fiber), CutoverInFlight)
-      assert.strictEqual(state.attempts, 2)
-    }).pipe(Effect.provide(services))
+  it.effect(
+    "fails a request with CutoverInFlight if the quiescence barrier is still closed at the time-out",
+    () =>
+      Effect.gen(function* () {
+        const barrier = yield* QuiescenceBarrier
+        const { duringCutover } = yield* RetryPolicies.make
+        const { effect, state } = request(new CutoverInFlight({}))
+        barrier.close()
+        const fiber = yield* Effect.forkChild(Effect.flip(duringCutover(effect)), {
+          startImmediately: true
+        })
+        yield* TestClock.adjust(timeoutMillis)
+        assert.instanceOf(yield* Fiber.join(fiber), CutoverInFlight)
+        assert.strictEqual(state.attempts, 2)
+      }).pipe(Effect.provide(services))
   )
 
   it.effect.each([
     new LeaderNotReady({ awaits: "noop" }),
     new NotLeader({ leader: undefined }),
     new CutoverInFlight({})
-  ])("pauses between attempts while the barrier is open: %s", (refusal) =>
-    Effect.gen(function* () {
-      const { duringCutover } = yield* RetryPolicies.make
-      const { effect, state } = request(refusal)
-      const fiber = yield* Effect.forkChild(Effect.flip(duringCutover(effect)), {
-        startImmediately: true
-      })
-      yield* Effect.repeat(Effect.yieldNow, { times: 40 })
-      assert.isUndefined(fiber.pollUnsafe(), "its turns are over, its time is not")
-      yield* TestClock.adjust(timeoutMillis)
-      assert.strictEqual(yield* Fiber.join(fiber), refusal)
-      assert.isBelow(state.attempts, 80)
-      assert.isAbove(state.attempts, 45)
-    }).pipe(Effect.provide(services))
+  ])(
+    "pauses between retries, instead of spinning, if a request keeps being refused while the quiescence barrier is open: %s",
+    (refusal) =>
+      Effect.gen(function* () {
+        const { duringCutover } = yield* RetryPolicies.make
+        const { effect, state } = request(refusal)
+        const fiber = yield* Effect.forkChild(Effect.flip(duringCutover(effect)), {
+          startImmediately: true
+        })
+        yield* Effect.repeat(Effect.yieldNow, { times: 40 })
+        assert.isUndefined(fiber.pollUnsafe(), "its turns are over, its time is not")
+        yield* TestClock.adjust(timeoutMillis)
+        assert.strictEqual(yield* Fiber.join(fiber), refusal)
+        assert.isBelow(state.attempts, 80)
+        assert.isAbove(state.attempts, 45)
+      }).pipe(Effect.provide(services))
   )
 
-  it.effect("retries a brief refusal without a pause", () =>
-    Effect.gen(function* () {
-      const { duringCutover } = yield* RetryPolicies.make
-      const { effect, state } = request(new LeaderNotReady({ awaits: "noop" }))
-      const turns = Effect.repeat(Effect.yieldNow, { times: 8 })
-      yield* Effect.forkChild(
-        Effect.andThen(
-          turns,
-          Effect.sync(() => {
-            state.isRefusing = false
-          })
+  it.effect(
+    "makes its first retries without a pause, so that a very short LeaderNotReady adds no delay",
+    () =>
+      Effect.gen(function* () {
+        const { duringCutover } = yield* RetryPolicies.make
+        const { effect, state } = request(new LeaderNotReady({ awaits: "noop" }))
+        const turns = Effect.repeat(Effect.yieldNow, { times: 8 })
+        yield* Effect.forkChild(
+          Effect.andThen(
+            turns,
+            Effect.sync(() => {
+              state.isRefusing = false
+            })
+          )
         )
-      )
-      assert.strictEqual(yield* duringCutover(effect), "done")
-      assert.strictEqual(yield* Clock.currentTimeMillis, 0)
-    }).pipe(Effect.provide(services))
+        assert.strictEqual(yield* duringCutover(effect), "done")
+        assert.strictEqual(yield* Clock.currentTimeMillis, 0)
+      }).pipe(Effect.provide(services))
   )
 
   it.effect.each([new NotLeader({ leader: 2 }), new ProposalTimedOut({ timeoutMillis: 1 })])(
-    "never repeats a request after %s",
+    "does not retry in `duringCutover` if another node leads or the proposal timed out: %s",
     (refusal) =>
       Effect.gen(function* () {
         const { duringCutover } = yield* RetryPolicies.make
@@ -143,7 +149,7 @@ describe("RetryPolicies", () => {
   ]
 
   it.effect.each(openFirst)(
-    "keeps an unknown outcome despite a later refusal: $kind, $open._tag, $refusal._tag",
+    "reports the first attempt's unknown outcome even if the retries are refused (policy $kind, first $open._tag, then $refusal._tag)",
     ({ kind, open, refusal }) =>
       Effect.gen(function* () {
         const patience = yield* RetryPolicies.make
@@ -184,12 +190,14 @@ describe("RetryPolicies", () => {
     }).pipe(Effect.provide(services))
   )
 
-  it.effect("does not make the second of two cutovers wait", () =>
-    Effect.gen(function* () {
-      const { duringElection } = yield* RetryPolicies.make
-      const { effect, state } = request(new CutoverInFlight({}))
-      assert.instanceOf(yield* Effect.flip(duringElection(effect)), CutoverInFlight)
-      assert.strictEqual(state.attempts, 1)
-    }).pipe(Effect.provide(services))
+  it.effect(
+    "returns CutoverInFlight at once from `duringElection`, so that a second cutover does not wait for the first",
+    () =>
+      Effect.gen(function* () {
+        const { duringElection } = yield* RetryPolicies.make
+        const { effect, state } = request(new CutoverInFlight({}))
+        assert.instanceOf(yield* Effect.flip(duringElection(effect)), CutoverInFlight)
+        assert.strictEqual(state.attempts, 1)
+      }).pipe(Effect.provide(services))
   )
 })
