@@ -20,7 +20,7 @@ const poll = (stepCount: number, { rewrite, ...status }: Record<string, unknown>
 const pass = { seenCount: 2_000, rowCount: 50_000 }
 const first = (seen: Poll) => new Tracker().observe(seen, 0)
 
-it("the progress follows an encryption through every step, and between the steps", () => {
+it("while a cluster is being encrypted, the web page's progress names the current step, and whether that step is working or about to start", () => {
   const tracker = new Tracker()
   const polls = [
     ...[poll(0), poll(1), poll(3), poll(3, { rewrite: pass }), poll(4)],
@@ -41,7 +41,7 @@ it("the progress follows an encryption through every step, and between the steps
   ])
 })
 
-it("an encryption counts as stopped after `idleMillisMax` without work, and an incomplete poll does not restart that time", () => {
+it("the web page shows an encryption as stopped after `idleMillisMax` without activity, and a poll with missing data does not restart that timer", () => {
   const tracker = new Tracker()
   tracker.observe(poll(4, { scrub: pass }), 0)
   tracker.observe({ ...poll(4), completedSteps: [] }, 1)
@@ -49,7 +49,7 @@ it("an encryption counts as stopped after `idleMillisMax` without work, and an i
   expect(tracker.observe(poll(4), idleMillisMax)).toBeUndefined()
 })
 
-it("an unfinished encryption counts as stopped at once if it was never seen working, disk space is low, or a member does not answer", () => {
+it("the web page shows an unfinished encryption as stopped at once if it never saw it running, disk space is low, or a member does not answer", () => {
   expect(first(poll(4))).toBeUndefined()
   const tracker = new Tracker()
   tracker.observe(poll(3, { rewrite: pass }), 0)
@@ -57,19 +57,19 @@ it("an unfinished encryption counts as stopped at once if it was never seen work
   expect(tracker.observe({ ...poll(4), statuses: poll(4).statuses.slice(1) }, 2)).toBeUndefined()
 })
 
-it("notices the start of an encryption from the members' statuses alone", () => {
+it("the web page detects from the members' statuses that an encryption has started, even before any step is listed as complete", () => {
   const tracker = new Tracker()
   tracker.observe(poll(0), 0)
   expect(tracker.observe({ ...poll(1), completedSteps: [] }, 1)).toBeDefined()
 })
 
-it("the progress stays at the scrub until the members' statuses show its end", () => {
+it("the web page keeps showing the scrub as the current step while the members still report the encryption as unfinished", () => {
   const tracker = new Tracker()
   tracker.observe(poll(4), 0)
   expect(tracker.observe({ ...poll(5), isUnfinished: true }, 1)).toMatchObject({ step: "scrub" })
 })
 
-it("does not mistake a separate rewrite, scrub or audit for an encryption", () => {
+it("the web page does not show a rewrite, scrub or audit that runs on its own as progress in encrypting the whole cluster", () => {
   expect(first({ ...poll(3, { rewrite: pass }), isUnfinished: false })).toBeUndefined()
   expect(first(poll(3, { scrub: pass }))).toBeUndefined()
   expect(first(poll(4, { audit: pass }))).toBeUndefined()

@@ -36,7 +36,7 @@ const refusalOf = ({ body, status }: Reply) => `${status} ${body.message && body
 const value = { value: "x" }
 const noToken = { authorization: "" }
 
-describe("conditions over HTTP", () => {
+describe("with conditional requests to the HTTP gateway", () => {
   // R stands for the key's revision. The flags say whether the condition holds with and without the key.
   const conditions: ReadonlyArray<[string, string, boolean, boolean]> = [
     ["if-match", "*", true, false],
@@ -109,7 +109,9 @@ describe("conditions over HTTP", () => {
     }
   })
 
-  test("one of many concurrent writers wins", async ({ ask }) => {
+  test("exactly one of several concurrent PUTs with the same If-Match ETag succeeds", async ({
+    ask
+  }) => {
     const etag = (await ask("PUT /v1/keys/a", value)).headers.etag!
     const writes = Array.from({ length: 8 }, () =>
       ask("PUT /v1/keys/a", value, { "if-match": etag })
@@ -129,8 +131,10 @@ describe("conditions over HTTP", () => {
   })
 })
 
-describe("names and limits over HTTP", () => {
-  test("every legal lock name works", async ({ ask }) => {
+describe("for a client that uses HTTP", () => {
+  test("a lock can be acquired, read and released even if its name is very long or has special characters", async ({
+    ask
+  }) => {
     const lease = (await ask("POST /v1/leases", { seconds: 600 })).body.id
     for (const name of ["n".repeat(991), "..", "a;b", "a//b/", "%2F+ ?#\0", "İ"]) {
       const encoded = `/v1/locks/${Buffer.from(name).toString("base64")}?base64=true`
@@ -141,7 +145,9 @@ describe("names and limits over HTTP", () => {
     }
   })
 
-  test("each refusal has a status and a body, and writes nothing", async ({ ask }) => {
+  test("each kind of invalid request gets its 4xx status and a body that names the error, and writes nothing", async ({
+    ask
+  }) => {
     const put = "PUT /v1/keys/a"
     const cases: ReadonlyArray<[string, ...Parameters<Ask>]> = [
       ["400 KeyTooLarge", `PUT /v1/keys/${"k".repeat(1_025)}`, value],
@@ -178,7 +184,9 @@ describe("names and limits over HTTP", () => {
     expect((await ask("GET /v1/keys?prefix=100%")).body).toEqual({ entries: [], revision: 0 })
   })
 
-  test("the largest transaction passes, and so does JSON inside a value", async ({ ask }) => {
+  test("a transaction with the maximum number of operations succeeds, even if its values contain JSON punctuation", async ({
+    ask
+  }) => {
     const keys = Array.from({ length: 128 }, (_, at) => `k${at}`)
     const compare = JSON.stringify(keys.map((key) => ({ key, revision: { equal: 0 } })))
     const puts = JSON.stringify(keys.map((key) => ({ put: { key, value: '"[{,\\'.repeat(99) } })))
@@ -196,7 +204,9 @@ describe("names and limits over HTTP", () => {
     expect([status, body.message]).toEqual([400, expect.stringContaining("sealog http")])
   })
 
-  test("the health route needs no token, and no right to a key", async ({ ask }) => {
+  test("`GET /v1/health` needs no access token, and no permission to read any key", async ({
+    ask
+  }) => {
     expect((await ask("GET /v1/health", undefined, noToken)).body).toEqual({ healthy: true })
     for (const prefix of [Buffer.of(0), Buffer.from("a/"), Buffer.alloc(1_024, 0xff)]) {
       expect(Span.contains({ _tag: "Prefix", prefix }, Span.empty)).toBe(true)
@@ -239,7 +249,7 @@ describe("names and limits over HTTP", () => {
   )
 })
 
-describe("a ticket for a watch", () => {
+describe("a ticket (a short-lived credential for HTTP watches)", () => {
   const watcherOf = async (ask: Ask, scope?: object) => {
     const { ticket } = (await ask("POST /v1/tickets", scope)).body
     return async (query = "", headers = {}) => {
@@ -251,7 +261,7 @@ describe("a ticket for a watch", () => {
     }
   }
 
-  test("allows watching only the keys that it was issued for, and no revision before its own", async ({
+  test("allows watching only the keys that it was issued for, and only from the revision that it was issued for", async ({
     ask
   }) => {
     await ask("PUT /v1/keys/p/old", value)
@@ -277,7 +287,9 @@ describe("a ticket for a watch", () => {
     expect(await later("&revision=4", { "last-event-id": "2" })).toBe(403)
   })
 
-  test("is refused if its scope is unclear", async ({ ask }) => {
+  test("is not issued, with status 400, if the request names the keys to watch in an invalid or ambiguous way", async ({
+    ask
+  }) => {
     for (const body of [
       { prefx: "a" },
       { prefix: null },
@@ -294,7 +306,10 @@ describe("a ticket for a watch", () => {
     expect((await ask("POST /v1/tickets?prefix=a", { prefix: "a" })).status).toBe(200)
   })
 
-  test("has its own limit on watches, apart from the share of its token", async ({ ask, url }) => {
+  test("for a prefix allows four open watches, and watches through tickets do not block the requests of the token that issued them", async ({
+    ask,
+    url
+  }) => {
     const responses: Array<Response> = []
     const countOpened = async (count: number, scope?: object) => {
       const { ticket } = (await ask("POST /v1/tickets", scope)).body
@@ -312,7 +327,10 @@ describe("a ticket for a watch", () => {
     await Promise.all(responses.map(({ body }) => body?.cancel()))
   })
 
-  test("works without a scope, with one warning", async ({ ask, logs }) => {
+  test("can be issued without a limit to a key or prefix, which logs a warning only the first time", async ({
+    ask,
+    logs
+  }) => {
     await watcherOf(ask, { prefix: "p/" })
     expect(logs).toEqual([])
     await ask("PUT /v1/keys/a", value)
@@ -324,7 +342,7 @@ describe("a ticket for a watch", () => {
   })
 
   test(
-    "needs a scope if the operator says so",
+    "is issued only for a given key or prefix if `--tickets-need-scope` is set",
     async ({ ask }) => {
       expect(refusalOf(await ask("POST /v1/tickets"))).toBe("400 RequestInvalid")
       expect((await ask("POST /v1/tickets", { key: "a" })).body.revision).toBe(1)

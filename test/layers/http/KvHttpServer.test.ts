@@ -68,24 +68,26 @@ describe("the gateway for HTTP", () => {
     }).pipe(Effect.scoped)
   )
 
-  it.live("serves every route, and refuses those that write to a read-only token", () =>
-    Effect.gen(function* () {
-      const { ask } = yield* served
-      assert.isAbove(KvHttpApi.routes.length, 10)
-      yield* Effect.promise(async () => {
-        for (const { method, path } of KvHttpApi.routes) {
-          const at = path.replaceAll(/:\w+/g, "a")
-          const statuses = [await ask(at, one, method), await ask(at, reader, method)].map(
-            ({ status }) => status === 403
-          )
-          const isWrite = method !== "GET" && path !== "/v1/tickets"
-          assert.deepStrictEqual(statuses, [false, isWrite], `${method} ${path}`)
-        }
-      })
-    }).pipe(Effect.scoped)
+  it.live(
+    "permits every route to a read-write token, and answers 403 to a read-only token on the routes that write",
+    () =>
+      Effect.gen(function* () {
+        const { ask } = yield* served
+        assert.isAbove(KvHttpApi.routes.length, 10)
+        yield* Effect.promise(async () => {
+          for (const { method, path } of KvHttpApi.routes) {
+            const at = path.replaceAll(/:\w+/g, "a")
+            const statuses = [await ask(at, one, method), await ask(at, reader, method)].map(
+              ({ status }) => status === 403
+            )
+            const isWrite = method !== "GET" && path !== "/v1/tickets"
+            assert.deepStrictEqual(statuses, [false, isWrite], `${method} ${path}`)
+          }
+        })
+      }).pipe(Effect.scoped)
   )
 
-  it.live("reaches the keys that no path can name, by their base64", () =>
+  it.live("accepts the keys `.` and `..`, which a URL path cannot hold, in base64", () =>
     Effect.gen(function* () {
       const { ask, keys } = yield* served
       yield* Effect.promise(async () => {

@@ -30,7 +30,7 @@ const serve = (store: Layer.Layer<KvStore>) =>
   }).pipe(Effect.provide([store, Layer.mock(Leases, {}), Layer.mock(Watch, {})]))
 
 it.effect.each(["/v1/keys", "/v1/keys/a"])(
-  "GET %s reserves memory only once a large answer has arrived",
+  "GET %s counts against its access token's memory share only once the cluster has returned a large result, not while it waits",
   (path) =>
     Effect.gen(function* () {
       let [callCount, value] = [0, undefined as Buffer | undefined]
@@ -89,16 +89,16 @@ it.effect.each(["/v1/keys", "/v1/keys/a"])(
 )
 
 it.effect.each([
-  { name: "transactions", method: "POST", path: "/v1/txn", body: gets, countMax: 8 },
+  { name: "transactions with gets", method: "POST", path: "/v1/txn", body: gets, countMax: 8 },
   {
-    name: "bodies",
+    name: "puts with large bodies",
     method: "PUT",
     path: "/v1/keys/a",
     body: `{"value":"${"x".repeat(mebibyte - 12)}"}`,
     countMax: 32
   }
 ])(
-  "pending $name can fill only the memory share of their own access token, and free it when they end",
+  "pending HTTP requests fill only the memory share of their own access token, and free it when they end: $name",
   ({ body, countMax, method, path }) =>
     Effect.gen(function* () {
       let callCount = 0

@@ -67,7 +67,7 @@ describe("the web page", () => {
   beforeEach((context) => context.skip(Browser.missing !== undefined, Browser.missing))
 
   it.live(
-    "keeps the focus while figures change, and moves it nearby if its button disappears",
+    "keeps the keyboard focus on a button while the data updates, and moves it to the section's heading if the button disappears",
     () =>
       Effect.gen(function* () {
         const client = { transferLeadership: () => Effect.void }
@@ -129,44 +129,48 @@ describe("the web page", () => {
     }).pipe(Effect.scoped)
   )
 
-  it.live("fits a phone despite long names, and collapses a long list of keys", () =>
-    Effect.gen(function* () {
-      const name = "n".repeat(64)
-      const keys = Array.from({ length: 300 }, (_, at) => keyOf(at + 1, at > 297))
-      const nodes = [member(name, { role: "Leader", keys }), member("n2", { keys })]
-      const { page } = yield* opened(state({ nodes }), { width: 360 })
-      yield* Effect.promise(async () => {
-        assert.isAtMost(await page.evaluate<number>("document.documentElement.scrollWidth"), 360)
-        const leads = await page.getByText("leader", { exact: true }).boundingBox()
-        assert.isAtMost(leads!.height, 30)
-        const rotations = page.getByRole("button", { name: "Rotate…" })
-        assert.strictEqual(await rotations.count(), 2)
-        const { width, x } = (await rotations.first().boundingBox())!
-        assert.isAtMost(x + width, 360)
-        assert.strictEqual(await page.locator("#keys tr").count(), 9)
-        await page.getByRole("button", { name: "Show all 300 keys" }).click()
-        assert.strictEqual(await page.locator("#keys tr").count(), 301)
-      })
-    }).pipe(Effect.scoped)
+  it.live(
+    "fits a phone's screen despite long node names, and collapses a long list of data keys",
+    () =>
+      Effect.gen(function* () {
+        const name = "n".repeat(64)
+        const keys = Array.from({ length: 300 }, (_, at) => keyOf(at + 1, at > 297))
+        const nodes = [member(name, { role: "Leader", keys }), member("n2", { keys })]
+        const { page } = yield* opened(state({ nodes }), { width: 360 })
+        yield* Effect.promise(async () => {
+          assert.isAtMost(await page.evaluate<number>("document.documentElement.scrollWidth"), 360)
+          const leads = await page.getByText("leader", { exact: true }).boundingBox()
+          assert.isAtMost(leads!.height, 30)
+          const rotations = page.getByRole("button", { name: "Rotate…" })
+          assert.strictEqual(await rotations.count(), 2)
+          const { width, x } = (await rotations.first().boundingBox())!
+          assert.isAtMost(x + width, 360)
+          assert.strictEqual(await page.locator("#keys tr").count(), 9)
+          await page.getByRole("button", { name: "Show all 300 keys" }).click()
+          assert.strictEqual(await page.locator("#keys tr").count(), 301)
+        })
+      }).pipe(Effect.scoped)
   )
 
-  it.live("says only what it knows about encryption, and nothing before a sign-in", () =>
-    Effect.gen(function* () {
-      const nodes = [member("n1", { role: "Leader", phase: 0, keys: [] })]
-      const { page, tell } = yield* opened(state({ areNamesSealed: false, nodes, phase: 0 }))
-      const noKeys = page.getByText("no data keys until encryption is enabled")
-      const button = page.getByRole("button", { name: "Encrypt everything…" })
-      yield* Effect.promise(() => Promise.all([noKeys.waitFor(), button.waitFor()]))
-      yield* tell(state({ areNamesSealed: true, isEncrypted: true }))
-      yield* Effect.promise(async () => {
-        await page.getByText("Key names sealed ✓").waitFor()
-        assert.isFalse(await button.isVisible())
-        await page.evaluate("localStorage.clear()")
-        await page.reload()
-        await page.locator("#health.bad").waitFor()
-        assert.isFalse(await noKeys.isVisible())
-      })
-    }).pipe(Effect.scoped)
+  it.live(
+    "offers encryption for a plaintext cluster but not for an encrypted one, and does not claim that data keys are missing when signed out",
+    () =>
+      Effect.gen(function* () {
+        const nodes = [member("n1", { role: "Leader", phase: 0, keys: [] })]
+        const { page, tell } = yield* opened(state({ areNamesSealed: false, nodes, phase: 0 }))
+        const noKeys = page.getByText("no data keys until encryption is enabled")
+        const button = page.getByRole("button", { name: "Encrypt everything…" })
+        yield* Effect.promise(() => Promise.all([noKeys.waitFor(), button.waitFor()]))
+        yield* tell(state({ areNamesSealed: true, isEncrypted: true }))
+        yield* Effect.promise(async () => {
+          await page.getByText("Key names sealed ✓").waitFor()
+          assert.isFalse(await button.isVisible())
+          await page.evaluate("localStorage.clear()")
+          await page.reload()
+          await page.locator("#health.bad").waitFor()
+          assert.isFalse(await noKeys.isVisible())
+        })
+      }).pipe(Effect.scoped)
   )
 
   it.live(
@@ -203,7 +207,7 @@ describe("the web page", () => {
   )
 
   it.live(
-    "says that a fully encrypted cluster has nothing left to do, and labels each timing that it shows",
+    "says that a fully encrypted cluster has nothing left to do, and explains each duration that it shows",
     () =>
       Effect.gen(function* () {
         const cutover = {
@@ -244,39 +248,43 @@ describe("the web page", () => {
     }).pipe(Effect.scoped)
   )
 
-  it.live("calls the scrub unknown while a member is silent, and offers no encryption", () =>
-    Effect.gen(function* () {
-      const leader = member("n1", { role: "Leader", areNamesSealed: true, quotaShare: 0.5 })
-      const silent = state({
-        completedSteps: ["storageEnvelope", "dryRun", "cutover", "rewrite"],
-        nodes: [leader, member("n2", { isReachable: false })]
-      })
-      const { page, tell } = yield* opened(silent)
-      const text = yield* Effect.promise(() => page.locator("main").innerText())
-      assert.match(text, /one member at a time\s+unknown/)
-      assert.include(text, "Key names sealed on 1 of 2, the rest unknown")
-      assert.match(text, /quota used\s+50 %/)
-      assert.notMatch(text, /not done|Encrypt everything…/)
-      yield* tell({
-        ...silent,
-        completedSteps: silent.completedSteps.slice(0, 3),
-        isRewriting: true
-      })
-      yield* Effect.promise(() =>
-        page.locator("#run-steps .running", { hasText: "existing values" }).waitFor()
-      )
-    }).pipe(Effect.scoped)
+  it.live(
+    "shows the scrub step as unknown, and hides the button that starts encryption, while a member does not answer",
+    () =>
+      Effect.gen(function* () {
+        const leader = member("n1", { role: "Leader", areNamesSealed: true, quotaShare: 0.5 })
+        const silent = state({
+          completedSteps: ["storageEnvelope", "dryRun", "cutover", "rewrite"],
+          nodes: [leader, member("n2", { isReachable: false })]
+        })
+        const { page, tell } = yield* opened(silent)
+        const text = yield* Effect.promise(() => page.locator("main").innerText())
+        assert.match(text, /one member at a time\s+unknown/)
+        assert.include(text, "Key names sealed on 1 of 2, the rest unknown")
+        assert.match(text, /quota used\s+50 %/)
+        assert.notMatch(text, /not done|Encrypt everything…/)
+        yield* tell({
+          ...silent,
+          completedSteps: silent.completedSteps.slice(0, 3),
+          isRewriting: true
+        })
+        yield* Effect.promise(() =>
+          page.locator("#run-steps .running", { hasText: "existing values" }).waitFor()
+        )
+      }).pipe(Effect.scoped)
   )
 
-  it.live("reports its own exception, and recovers with the next state", () =>
-    Effect.gen(function* () {
-      const { page, tell } = yield* opened(state())
-      const exception = page.waitForEvent("pageerror")
-      yield* tell(state({ completedSteps: undefined as never }))
-      assert.strictEqual((yield* Effect.promise(() => exception)).name, "TypeError")
-      assert.match(yield* Effect.promise(() => page.title()), /^This page has a bug.*TypeError/)
-      yield* tell(state())
-      yield* Effect.promise(() => page.getByText("All is well").waitFor())
-    }).pipe(Effect.scoped)
+  it.live(
+    "shows an exception of its own script in its title, and recovers at the next update from the server",
+    () =>
+      Effect.gen(function* () {
+        const { page, tell } = yield* opened(state())
+        const exception = page.waitForEvent("pageerror")
+        yield* tell(state({ completedSteps: undefined as never }))
+        assert.strictEqual((yield* Effect.promise(() => exception)).name, "TypeError")
+        assert.match(yield* Effect.promise(() => page.title()), /^This page has a bug.*TypeError/)
+        yield* tell(state())
+        yield* Effect.promise(() => page.getByText("All is well").waitFor())
+      }).pipe(Effect.scoped)
   )
 })

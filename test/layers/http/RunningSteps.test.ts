@@ -15,11 +15,11 @@ const statesOf = (...polls: ReadonlyArray<ReadonlyArray<Finding>>) => {
   )
 }
 
-it("an unfinished step of a procedure still counts as running after a short time without work, but not after a long time", () => {
+it("the web page still shows an unfinished procedure step as running after a short time without activity, but not after a long time", () => {
   expect(statesOf([working], [idle], [idle], [working])).toEqual([true, true, false, true])
 })
 
-it("a step of a procedure that has shown no work counts as running only shortly after it first appears", () => {
+it("the web page shows a procedure step that has had no activity as running only for a short time after the step appears", () => {
   expect(statesOf([idle], [], [idle], [idle], [idle])).toEqual([
     false,
     undefined,
@@ -29,7 +29,7 @@ it("a step of a procedure that has shown no work counts as running only shortly 
   ])
 })
 
-it("a stopped step of a procedure is reported as stopped even while another step is working", () => {
+it("the web page shows an inactive procedure step as stopped even while another step is active", () => {
   const findings = [idle, { ...working, remedy: "promote" }]
   expect(statesOf(findings, findings)).toEqual([false, false])
 })

@@ -6,7 +6,7 @@ import * as HttpTickets from "../../../src/layers/http/Tickets.ts"
 import * as HttpTokens from "../../../src/layers/http/Tokens.ts"
 
 it.effect(
-  "a ticket replaces its HTTP access token for one minute, and a token with too many tickets loses its oldest",
+  "a watch ticket stands in for its HTTP access token for one minute, and a token's oldest ticket is dropped if it has too many",
   () =>
     Effect.gen(function* () {
       const { find, issue } = yield* HttpTickets.HttpTickets

@@ -8,8 +8,8 @@ const parsed = (text: string) => {
   return result._tag === "Success" ? result.success : result.failure
 }
 
-describe("HttpTokens", () => {
-  it("finds the owner of a token, and accepts no partial match", () => {
+describe("for the access tokens of the HTTP gateway", () => {
+  it("`find` returns the named entry of the token file for an exact token, and nothing for a partial match", () => {
     const tokens = parsed(`# callers\na ${one}\n\n  b\t${other} read  \n`)
     if (typeof tokens === "string") throw new Error(tokens)
     expect(tokens.map(({ mayWrite, name }) => [name, mayWrite])).toEqual([
@@ -30,11 +30,11 @@ describe("HttpTokens", () => {
     [`a ${one}\nb short`, "line 2: a token must have at least 22 characters"],
     [`a ${one}\na ${other}`, "line 2: the name a is already in use"],
     [`a ${one} write`, "line 1: only `read` may follow a token"]
-  ])("refuses %j", (text, reason) => {
+  ])("parsing refuses an invalid token file with the reason: %j", (text, reason) => {
     expect(parsed(text)).toBe(reason)
   })
 
-  it("generates a random token that it accepts", () => {
+  it("`draw` generates a different token each time, which is valid in a token file", () => {
     const drawn = HttpTokens.draw()
     expect(parsed(`a ${drawn}`)).toHaveLength(1)
     expect(HttpTokens.draw()).not.toBe(drawn)
