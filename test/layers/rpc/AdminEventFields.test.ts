@@ -5,7 +5,7 @@ import type { NodeName } from "../../../src/domain/Ids.ts"
 import { LastVoter } from "../../../src/domain/members/Errors.ts"
 import * as AdminEventFields from "../../../src/layers/rpc/AdminEventFields.ts"
 
-it("an admin event names only the member, client or key of its request", () => {
+it("the event logged for an administrative request names the affected member, client, KEK slot or DEK, and no other field of the request", () => {
   const reports = [
     { nodeName: "n4", address: "h:1" },
     { name: "app", pin: "ab" },
@@ -19,7 +19,7 @@ it("an admin event names only the member, client or key of its request", () => {
   expect(reports).toEqual(["n4", "app", "paper", "old,older", "raft", "7", undefined, undefined])
 })
 
-it("an admin event distinguishes a change that is done, already done or refused", () => {
+it("the event logged for an administrative request says whether the change was made, had already been made, or was refused", () => {
   const reports = [
     Exit.succeed(undefined),
     Exit.succeed({ id: 3, wasAlready: false }),

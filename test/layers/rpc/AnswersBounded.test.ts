@@ -35,43 +35,48 @@ const filled = Effect.gen(function* () {
   for (const key of large) yield* store.put(key, Buffer.alloc(Limits.valueBytesMax))
 })
 
-describe("the data that transactions read", () => {
-  it.effect("ends a batch before its results exceed the limit", () =>
-    Effect.gen(function* () {
-      yield* filled
-      const before = (yield* entriesOf).length
-      const count = 24
-      const done = yield* Effect.all(
-        Array.from({ length: count }, () => readThree()),
-        {
-          concurrency: "unbounded"
-        }
-      )
-      expect(done.every(({ results }) => results[1]?._tag === "Found")).toBe(true)
-      const perBatch = Math.floor(Limits.batchAnswerBytesMax / (3 * Limits.valueBytesMax))
-      const batches = (yield* entriesOf).length - before
-      // The first batch is cut as soon as it has one request.
-      expect(batches).toBeGreaterThanOrEqual(Math.ceil(count / perBatch))
-    }).pipe(Effect.provide(memoryNode({ disk: new MemoryDisk() })))
+describe("for transactions that read large values, the leader", () => {
+  it.effect(
+    "starts a new batch before the results of one batch would exceed `batchAnswerBytesMax`",
+    () =>
+      Effect.gen(function* () {
+        yield* filled
+        const before = (yield* entriesOf).length
+        const count = 24
+        const done = yield* Effect.all(
+          Array.from({ length: count }, () => readThree()),
+          {
+            concurrency: "unbounded"
+          }
+        )
+        expect(done.every(({ results }) => results[1]?._tag === "Found")).toBe(true)
+        const perBatch = Math.floor(Limits.batchAnswerBytesMax / (3 * Limits.valueBytesMax))
+        const batches = (yield* entriesOf).length - before
+        // The first batch is cut as soon as it has one request.
+        expect(batches).toBeGreaterThanOrEqual(Math.ceil(count / perBatch))
+      }).pipe(Effect.provide(memoryNode({ disk: new MemoryDisk() })))
   )
 
-  it.effect("reserves disk space only if a session records the result", () => {
-    const disk = new MemoryDisk()
-    const { freeBytesMin } = NodeConfigLive.defaults
-    const sessionId = SessionId.make("0".repeat(32))
-    return Effect.gen(function* () {
-      yield* filled
-      const store = yield* KvStore
-      yield* store.openSession(sessionId)
-      disk.freeBytes = freeBytesMin + costBytes(Limits.kibibyte, 7 * Limits.mebibyte)
-      const requests = [1, 2, 3, 4].map((sequence) =>
-        readThree({ session: { sessionId, sequence } })
-      )
-      const ends = yield* Effect.all(requests.map(Effect.exit), { concurrency: "unbounded" })
-      expect(ends.map(({ _tag }) => _tag)).toEqual(["Success", "Success", "Failure", "Failure"])
-      const unrecorded = Array.from({ length: 8 }, () => readThree())
-      yield* Effect.all(unrecorded, { concurrency: "unbounded" })
-      yield* readThree({ session: { sessionId, sequence: 5 } })
-    }).pipe(Effect.provide(memoryNode({ disk })))
-  })
+  it.effect(
+    "reserves disk space for a result only if the transaction has a session, which stores that result",
+    () => {
+      const disk = new MemoryDisk()
+      const { freeBytesMin } = NodeConfigLive.defaults
+      const sessionId = SessionId.make("0".repeat(32))
+      return Effect.gen(function* () {
+        yield* filled
+        const store = yield* KvStore
+        yield* store.openSession(sessionId)
+        disk.freeBytes = freeBytesMin + costBytes(Limits.kibibyte, 7 * Limits.mebibyte)
+        const requests = [1, 2, 3, 4].map((sequence) =>
+          readThree({ session: { sessionId, sequence } })
+        )
+        const ends = yield* Effect.all(requests.map(Effect.exit), { concurrency: "unbounded" })
+        expect(ends.map(({ _tag }) => _tag)).toEqual(["Success", "Success", "Failure", "Failure"])
+        const unrecorded = Array.from({ length: 8 }, () => readThree())
+        yield* Effect.all(unrecorded, { concurrency: "unbounded" })
+        yield* readThree({ session: { sessionId, sequence: 5 } })
+      }).pipe(Effect.provide(memoryNode({ disk })))
+    }
+  )
 })

@@ -10,8 +10,8 @@ import * as IdleTimeout from "../../../src/layers/socket/IdleTimeout.ts"
 import * as RpcConnection from "../../../src/layers/wire/Connection.ts"
 import { serve } from "../../support/StubNode.ts"
 
-describe("a request for an audit", () => {
-  it.live("may last longer than the time-out for a silent connection", () =>
+describe("a request for a member's encryption audit", () => {
+  it.live("is still answered if the audit takes longer than the connection's idle time-out", () =>
     Effect.gen(function* () {
       const pingMillis = 100
       const lastingMillis = 3 * IdleTimeout.beats * pingMillis
@@ -26,7 +26,7 @@ describe("a request for an audit", () => {
     })
   )
 
-  it.live("ends when the node stops, which does not wait for it", () =>
+  it.live("fails with NodeStopped when the node shuts down, and does not delay the shutdown", () =>
     Effect.gen(function* () {
       const started = yield* Deferred.make<void>()
       const ended = yield* Deferred.make<void>()

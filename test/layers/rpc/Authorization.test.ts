@@ -20,8 +20,8 @@ const closed: Access = new Map([
   ]
 ])
 
-describe("access that changes while a request is served", () => {
-  it.live("withholds the result of a read from a caller that has lost its access", () =>
+describe("if a caller loses its access while its request is in progress, the node", () => {
+  it.live("withholds the result of the caller's read", () =>
     Effect.gen(function* () {
       let access = none
       const beforeRead = Effect.sync(() => {
@@ -35,7 +35,7 @@ describe("access that changes while a request is served", () => {
     })
   )
 
-  it.live("refuses a waiting write before its next attempt", () =>
+  it.live("fails the caller's waiting write with AccessDenied instead of retrying it", () =>
     Effect.gen(function* () {
       let access = none
       let attempts = 0

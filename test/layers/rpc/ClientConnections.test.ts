@@ -73,30 +73,34 @@ describe("a client", () => {
     })
   )
 
-  it.live("is disconnected to make room if it has not identified itself", () =>
-    Effect.gen(function* () {
-      const { clientHangUps, to } = yield* serve({ clientConnectionsMax: 8 })
-      const silent = yield* Effect.forEach(Array(20).keys(), () => Sockets.connecting(to))
-      yield* Sockets.until(
-        () => silent.filter(({ isClosed, isEnded }) => isClosed || isEnded).length === 18
-      )
-      // The two newest connections remain, and one of them is closed to make room for this client.
-      const client = yield* PlainClient.connect(to)
-      yield* client.put("k", "v")
-      assert.strictEqual(clientHangUps.limit, 19)
-    })
+  it.live(
+    "that has not identified itself is disconnected when newer connections need its place",
+    () =>
+      Effect.gen(function* () {
+        const { clientHangUps, to } = yield* serve({ clientConnectionsMax: 8 })
+        const silent = yield* Effect.forEach(Array(20).keys(), () => Sockets.connecting(to))
+        yield* Sockets.until(
+          () => silent.filter(({ isClosed, isEnded }) => isClosed || isEnded).length === 18
+        )
+        // The two newest connections remain, and one of them is closed to make room for this client.
+        const client = yield* PlainClient.connect(to)
+        yield* client.put("k", "v")
+        assert.strictEqual(clientHangUps.limit, 19)
+      })
   )
 
-  it.live("beyond the connection limit is disconnected and counted, with one event", () =>
-    Effect.gen(function* () {
-      const { clientHangUps, events, to } = yield* serve({ clientConnectionsMax: 1 })
-      const client = yield* PlainClient.connect(to)
-      yield* client.put("k", "v")
-      const others = yield* Effect.forEach([1, 2, 3], () => Sockets.connecting(to))
-      for (const { socket } of others) socket.write(Buffer.of(1))
-      yield* Sockets.until(() => others.every(({ isClosed, isEnded }) => isClosed || isEnded))
-      assert.strictEqual(clientHangUps.limit, 3)
-      assert.deepStrictEqual(events, ["ClientConnectionsFull"])
-    })
+  it.live(
+    "beyond the connection limit is disconnected and counted, and only one event is logged for several such clients",
+    () =>
+      Effect.gen(function* () {
+        const { clientHangUps, events, to } = yield* serve({ clientConnectionsMax: 1 })
+        const client = yield* PlainClient.connect(to)
+        yield* client.put("k", "v")
+        const others = yield* Effect.forEach([1, 2, 3], () => Sockets.connecting(to))
+        for (const { socket } of others) socket.write(Buffer.of(1))
+        yield* Sockets.until(() => others.every(({ isClosed, isEnded }) => isClosed || isEnded))
+        assert.strictEqual(clientHangUps.limit, 3)
+        assert.deepStrictEqual(events, ["ClientConnectionsFull"])
+      })
   )
 })

@@ -10,7 +10,7 @@ import { ConnectionQuotas } from "../../../src/layers/rpc/ConnectionQuotas.ts"
 import { NodeConfig } from "../../../src/services/node/NodeConfig.ts"
 
 it.effect(
-  "a client with an access file may open as many connections as sessions, but unknown clients may open only 16",
+  "a client with an access file may open `ownedSessionsMax` connections, but unknown clients may open only 16",
   () =>
     Effect.gen(function* () {
       const { clientConnectionsMax: connectionsMax } = yield* NodeConfig

@@ -64,7 +64,7 @@ const gated = Effect.gen(function* () {
 })
 
 describe("a frame (a group of puts or gets) that is sent directly, without RPC", () => {
-  it.live("counts against the limit on requests, until it is answered", () =>
+  it.live("counts against the node's limit on pending requests until it is answered", () =>
     Effect.gen(function* () {
       const { counts, open, to } = yield* gated
       const { write } = yield* direct(to)
@@ -77,98 +77,114 @@ describe("a frame (a group of puts or gets) that is sent directly, without RPC",
     })
   )
 
-  it.live("is withdrawn when its caller stops waiting, and when its connection ends", () =>
-    Effect.gen(function* () {
-      const { counts, open, to } = yield* gated
-      const proxy = yield* StubNode.proxy(to)
-      const { write } = yield* direct(proxy.endpoint)
-      const cancelled = yield* Fibers.start(write(putOf("a")))
-      const lost = yield* Fibers.start(Effect.flip(write(putOf("b"))))
-      yield* Sockets.until(() => counts.started === 2)
-      yield* Fiber.interrupt(cancelled)
-      yield* Sockets.until(() => counts.withdrawn === 1)
-      yield* proxy.cut
-      expect(yield* Fiber.join(lost)).toMatchObject({ _tag: "ConnectionLost" })
-      expect(yield* Effect.flip(write(putOf("c")))).toMatchObject({ _tag: "ConnectionLost" })
-      yield* Sockets.until(() => counts.withdrawn === 2)
-      yield* open
-      const other = yield* direct(to)
-      expect(outcomesOf(yield* other.write(putOf("c"), putOf("d")))).toEqual(["done", "done"])
-    })
-  )
-
-  it.live("is answered before its node stops, while a later frame is refused", () =>
-    Effect.gen(function* () {
-      const scope = yield* Scope.fork(yield* Effect.scope)
-      const { counts, open, to } = yield* Scope.provide(gated, scope)
-      const { get, write } = yield* direct(to)
-      const running = yield* Fibers.start(write(putOf("a")))
-      yield* Sockets.until(() => counts.started === 1)
-      const stopping = yield* Fibers.start(Scope.close(scope, Exit.void))
-      expect(yield* Effect.flip(get("a"))).toMatchObject({ _tag: "NodeStopped", nodeName: "stub" })
-      yield* open
-      expect(outcomesOf(yield* Fiber.join(running))).toEqual(["done"])
-      yield* Fiber.join(stopping)
-    })
-  )
-
-  it.live("fails alone if its handler throws, or if its answers cannot be encoded", () =>
-    Effect.gen(function* () {
-      const script = scriptOf((writes) => {
-        if (writes.length === 1) throw new Error("a bug")
-        return Effect.succeed(writes.map(() => new Error("not a failure of a call") as never))
+  it.live(
+    "is cancelled on the node when its caller stops waiting, or when its connection ends",
+    () =>
+      Effect.gen(function* () {
+        const { counts, open, to } = yield* gated
+        const proxy = yield* StubNode.proxy(to)
+        const { write } = yield* direct(proxy.endpoint)
+        const cancelled = yield* Fibers.start(write(putOf("a")))
+        const lost = yield* Fibers.start(Effect.flip(write(putOf("b"))))
+        yield* Sockets.until(() => counts.started === 2)
+        yield* Fiber.interrupt(cancelled)
+        yield* Sockets.until(() => counts.withdrawn === 1)
+        yield* proxy.cut
+        expect(yield* Fiber.join(lost)).toMatchObject({ _tag: "ConnectionLost" })
+        expect(yield* Effect.flip(write(putOf("c")))).toMatchObject({ _tag: "ConnectionLost" })
+        yield* Sockets.until(() => counts.withdrawn === 2)
+        yield* open
+        const other = yield* direct(to)
+        expect(outcomesOf(yield* other.write(putOf("c"), putOf("d")))).toEqual(["done", "done"])
       })
-      const { get, write } = yield* direct(yield* StubNode.serve(script))
-      const thrown = yield* Effect.flip(write(putOf("a")))
-      expect(thrown).toMatchObject({ _tag: "RequestDied", cause: "a bug" })
-      expect(yield* Effect.flip(write(putOf("a"), putOf("b")))).toMatchObject({
-        _tag: "RequestDied"
-      })
-      expect(outcomesOf(yield* get("a"))).toEqual(["done"])
-    })
   )
 
-  it.live("is forwarded by a follower, through RPC and with its headers", () =>
-    Effect.gen(function* () {
-      const leader = yield* StubNode.serve(scriptOf(Stub.framesAccepted.writeAll))
-      const notLeader = scriptOf((writes) =>
-        Effect.succeed(writes.map(() => new NotLeader({ leader: 2 })))
-      )
-      const follower = yield* StubNode.serve({ ...notLeader, ...StubNode.following(() => leader) })
-      const { write } = yield* direct(follower)
-      for (const key of ["a", "b"]) expect(outcomesOf(yield* write(putOf(key)))).toEqual(["done"])
-      // Only a frame that keeps its header can be refused for naming another member.
-      const connection = yield* connect(leader)
-      yield* DirectFrames.on(connection)
-      const addressee = { clusterId: Stub.clusterId, memberId: 7 as MemberId }
-      const misdirected = connection.ask((rpc) =>
-        RpcConnection.marked(addressee, rpc.KvWriteAll({ writes: [putOf("c")] }))
-      )
-      expect(yield* Effect.flip(misdirected)).toMatchObject({ _tag: "NotLeader" })
-    })
+  it.live(
+    "is still answered if the node begins to shut down meanwhile, while a later frame is refused with NodeStopped",
+    () =>
+      Effect.gen(function* () {
+        const scope = yield* Scope.fork(yield* Effect.scope)
+        const { counts, open, to } = yield* Scope.provide(gated, scope)
+        const { get, write } = yield* direct(to)
+        const running = yield* Fibers.start(write(putOf("a")))
+        yield* Sockets.until(() => counts.started === 1)
+        const stopping = yield* Fibers.start(Scope.close(scope, Exit.void))
+        expect(yield* Effect.flip(get("a"))).toMatchObject({
+          _tag: "NodeStopped",
+          nodeName: "stub"
+        })
+        yield* open
+        expect(outcomesOf(yield* Fiber.join(running))).toEqual(["done"])
+        yield* Fiber.join(stopping)
+      })
   )
 
-  it.live("creates the same server span as through RPC, and records no answers in it", () =>
-    Effect.gen(function* () {
-      const spans: Array<Tracer.NativeSpan> = []
-      const tracer = Tracer.make({
-        span: (options) => spans[spans.push(new Tracer.NativeSpan(options)) - 1]!
+  it.live(
+    "fails with RequestDied, and leaves the connection usable, if its handler throws or its results cannot be encoded",
+    () =>
+      Effect.gen(function* () {
+        const script = scriptOf((writes) => {
+          if (writes.length === 1) throw new Error("a bug")
+          return Effect.succeed(writes.map(() => new Error("not a failure of a call") as never))
+        })
+        const { get, write } = yield* direct(yield* StubNode.serve(script))
+        const thrown = yield* Effect.flip(write(putOf("a")))
+        expect(thrown).toMatchObject({ _tag: "RequestDied", cause: "a bug" })
+        expect(yield* Effect.flip(write(putOf("a"), putOf("b")))).toMatchObject({
+          _tag: "RequestDied"
+        })
+        expect(outcomesOf(yield* get("a"))).toEqual(["done"])
       })
-      const to = yield* Effect.withTracer(
-        StubNode.serve(scriptOf(Stub.framesAccepted.writeAll)),
-        tracer
-      )
-      yield* (yield* direct(to)).get("a")
-      const served = () =>
-        spans.flatMap(({ attributes, kind, name, status }) =>
-          kind === "server" && status._tag === "Ended"
-            ? [{ attributes, name, exit: status.exit }]
-            : []
+  )
+
+  it.live(
+    "is forwarded from a follower to the leader through RPC, so that it keeps the header that names its recipient",
+    () =>
+      Effect.gen(function* () {
+        const leader = yield* StubNode.serve(scriptOf(Stub.framesAccepted.writeAll))
+        const notLeader = scriptOf((writes) =>
+          Effect.succeed(writes.map(() => new NotLeader({ leader: 2 })))
         )
-      yield* Sockets.until(() => served().length === 2)
-      expect(served()[1]).toEqual(served()[0])
-      expect(served()[1]!.exit).toEqual(Exit.void)
-    })
+        const follower = yield* StubNode.serve({
+          ...notLeader,
+          ...StubNode.following(() => leader)
+        })
+        const { write } = yield* direct(follower)
+        for (const key of ["a", "b"]) expect(outcomesOf(yield* write(putOf(key)))).toEqual(["done"])
+        // Only a frame that keeps its header can be refused for naming another member.
+        const connection = yield* connect(leader)
+        yield* DirectFrames.on(connection)
+        const addressee = { clusterId: Stub.clusterId, memberId: 7 as MemberId }
+        const misdirected = connection.ask((rpc) =>
+          RpcConnection.marked(addressee, rpc.KvWriteAll({ writes: [putOf("c")] }))
+        )
+        expect(yield* Effect.flip(misdirected)).toMatchObject({ _tag: "NotLeader" })
+      })
+  )
+
+  it.live(
+    "creates the same tracing span on the server as an RPC request, and records no results in that span",
+    () =>
+      Effect.gen(function* () {
+        const spans: Array<Tracer.NativeSpan> = []
+        const tracer = Tracer.make({
+          span: (options) => spans[spans.push(new Tracer.NativeSpan(options)) - 1]!
+        })
+        const to = yield* Effect.withTracer(
+          StubNode.serve(scriptOf(Stub.framesAccepted.writeAll)),
+          tracer
+        )
+        yield* (yield* direct(to)).get("a")
+        const served = () =>
+          spans.flatMap(({ attributes, kind, name, status }) =>
+            kind === "server" && status._tag === "Ended"
+              ? [{ attributes, name, exit: status.exit }]
+              : []
+          )
+        yield* Sockets.until(() => served().length === 2)
+        expect(served()[1]).toEqual(served()[0])
+        expect(served()[1]!.exit).toEqual(Exit.void)
+      })
   )
 
   it.live(
@@ -196,11 +212,11 @@ describe("a frame (a group of puts or gets) that is sent directly, without RPC",
 describe("a connection that breaks the protocol of direct (non-RPC) messages", () => {
   const write = DirectMessage.encode({ _tag: "Writes", id: 1, writes: [putOf("a")] })
   it.live.each([
-    ["an unknown kind", Buffer.of(0, 5, 99, 0, 0, 0, 1)],
+    ["a message of an unknown kind", Buffer.of(0, 5, 99, 0, 0, 0, 1)],
     ["an empty message", Buffer.of(0, 0)],
-    ["a response", DirectMessage.encode({ _tag: "Defect", id: 1, cause: "" })],
-    ["the id of a running request", Buffer.concat([write, write])]
-  ] as const)("is closed after %s", ([, bytes]) =>
+    ["a response instead of a request", DirectMessage.encode({ _tag: "Defect", id: 1, cause: "" })],
+    ["a request with the id of a running request", Buffer.concat([write, write])]
+  ] as const)("is closed, and its requests are cancelled, after the client sends %s", ([, bytes]) =>
     Effect.gen(function* () {
       const { counts, to } = yield* gated
       const end = yield* Sockets.connecting(to)
@@ -211,7 +227,7 @@ describe("a connection that breaks the protocol of direct (non-RPC) messages", (
     })
   )
 
-  it.live("is not served after a message that is too large, which the RPC parser rejects", () =>
+  it.live("by announcing an oversized message does not get its next write executed", () =>
     Effect.gen(function* () {
       const { counts, to } = yield* gated
       const { socket } = yield* Sockets.connecting(to)

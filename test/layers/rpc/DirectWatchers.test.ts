@@ -102,34 +102,38 @@ const bareWatchers = Effect.fnUntraced(function* (
 })
 
 describe("watchers that get their changes directly, without RPC", () => {
-  it.live("share one message, and each waits for its own acknowledgements", () =>
-    Effect.gen(function* () {
-      const { put, to } = yield* served
-      const { acknowledge, messages } = yield* bareWatchers(to, 2)
-      // The mark was the first of eight frames.
-      for (let count = 0; count < 10; count++) yield* put()
-      yield* Sockets.until(() => messages.length === 7)
-      acknowledge(2)
-      yield* Sockets.until(() => messages.length === 8)
-      expect(messages).toEqual([
-        ...[1, 2, 3, 4, 5, 6, 7].map((revision) => ({ ids: [1, 2], revisions: [revision] })),
-        { ids: [2], revisions: [8, 9, 10] }
-      ])
-    })
+  it.live(
+    "get a change in one shared message if they share a connection, but each is paused until it acknowledges its own earlier changes",
+    () =>
+      Effect.gen(function* () {
+        const { put, to } = yield* served
+        const { acknowledge, messages } = yield* bareWatchers(to, 2)
+        // The mark was the first of eight frames.
+        for (let count = 0; count < 10; count++) yield* put()
+        yield* Sockets.until(() => messages.length === 7)
+        acknowledge(2)
+        yield* Sockets.until(() => messages.length === 8)
+        expect(messages).toEqual([
+          ...[1, 2, 3, 4, 5, 6, 7].map((revision) => ({ ids: [1, 2], revisions: [revision] })),
+          { ids: [2], revisions: [8, 9, 10] }
+        ])
+      })
   )
 
-  it.live("are each checked for their rights before a change is sent", () =>
-    Effect.gen(function* () {
-      const { access, asClient, put } = yield* served
-      const kept = yield* watching(yield* asClient("kept", 1))
-      const removed = yield* watching(yield* asClient("removed", 2))
-      yield* put()
-      expect([yield* kept, yield* removed]).toMatchObject([[{ revision: 1 }], [{ revision: 1 }]])
-      access.delete("removed")
-      yield* put()
-      expect(yield* kept).toMatchObject([{ revision: 2 }])
-      expect(yield* Effect.flip(removed)).toMatchObject({ _tag: "AccessDenied" })
-    })
+  it.live(
+    "have their access checked before each change is sent, so that only a watcher whose client was removed fails with AccessDenied",
+    () =>
+      Effect.gen(function* () {
+        const { access, asClient, put } = yield* served
+        const kept = yield* watching(yield* asClient("kept", 1))
+        const removed = yield* watching(yield* asClient("removed", 2))
+        yield* put()
+        expect([yield* kept, yield* removed]).toMatchObject([[{ revision: 1 }], [{ revision: 1 }]])
+        access.delete("removed")
+        yield* put()
+        expect(yield* kept).toMatchObject([{ revision: 2 }])
+        expect(yield* Effect.flip(removed)).toMatchObject({ _tag: "AccessDenied" })
+      })
   )
 
   it.live(
@@ -154,18 +158,24 @@ describe("watchers that get their changes directly, without RPC", () => {
       })
   )
 
-  it.live("stay within the budget of a connection that does not read, and free it", () =>
-    Effect.gen(function* () {
-      const { depths, put, to } = yield* served
-      // Watchers of one span could share one message, which would fit into the socket's buffers.
-      const ownSpan = (id: number) => ({ _tag: "Between", from: key, until: Buffer.from(`k${id}`) })
-      const { client } = yield* bareWatchers(to, 300, ownSpan)
-      client.socket.pause()
-      yield* put(new Uint8Array(Limits.valueBytesMax))
-      yield* Sockets.until(() => depths.answerBytes() > 4 * Limits.mebibyte)
-      assert.isAtMost(depths.answerBytes(), 8 * Limits.mebibyte)
-      client.kill()
-      yield* Sockets.until(() => depths.answerBytes() === 0)
-    })
+  it.live(
+    "hold at most 8 MiB of the node's memory if their connection does not read, and free it when the connection closes",
+    () =>
+      Effect.gen(function* () {
+        const { depths, put, to } = yield* served
+        // Watchers of one span could share one message, which would fit into the socket's buffers.
+        const ownSpan = (id: number) => ({
+          _tag: "Between",
+          from: key,
+          until: Buffer.from(`k${id}`)
+        })
+        const { client } = yield* bareWatchers(to, 300, ownSpan)
+        client.socket.pause()
+        yield* put(new Uint8Array(Limits.valueBytesMax))
+        yield* Sockets.until(() => depths.answerBytes() > 4 * Limits.mebibyte)
+        assert.isAtMost(depths.answerBytes(), 8 * Limits.mebibyte)
+        client.kill()
+        yield* Sockets.until(() => depths.answerBytes() === 0)
+      })
   )
 })

@@ -123,15 +123,17 @@ const services = Layer.mergeAll(
   QuiescenceBarrierLive.layer
 )
 
-it.live("the retry policies treat each failure as its declared meaning requires", () =>
-  Effect.gen(function* () {
-    const node = serve({ beforeWrite: Effect.void })
-    const endpoints = yield* RpcEndpoints.make([yield* node, yield* node])
-    const actualPolicies: Record<string, string> = {}
-    for (const tag of Object.keys(meanings)) {
-      const words = yield* policiesFor(tag, endpoints)
-      if (words !== "") actualPolicies[tag] = words
-    }
-    expect(actualPolicies).toEqual(expectedPolicies)
-  }).pipe(Effect.provide(services))
+it.live(
+  "for every error tag, each retry policy retries the request, reports an unknown outcome or returns the error, as the table of expectations lists",
+  () =>
+    Effect.gen(function* () {
+      const node = serve({ beforeWrite: Effect.void })
+      const endpoints = yield* RpcEndpoints.make([yield* node, yield* node])
+      const actualPolicies: Record<string, string> = {}
+      for (const tag of Object.keys(meanings)) {
+        const words = yield* policiesFor(tag, endpoints)
+        if (words !== "") actualPolicies[tag] = words
+      }
+      expect(actualPolicies).toEqual(expectedPolicies)
+    }).pipe(Effect.provide(services))
 )

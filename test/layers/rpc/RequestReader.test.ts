@@ -34,23 +34,28 @@ const serve = (settings: Partial<NodeSettings>) =>
 /** The length of a frame of 8 MiB less one byte, as LEB128, and a first byte. */
 const frameStart = Buffer.from([0xff, 0xff, 0xff, 0x03, 0x01])
 
-describe("large requests that never finish arriving", () => {
-  it.live("are disconnected once others wait for memory, and delay no small request", () =>
-    Effect.gen(function* () {
-      const to = yield* serve({ clientStallMillis: 1_000 })
-      const held = yield* Effect.forEach(Array(16).keys(), () => Sockets.connecting(to))
-      for (const { socket } of held) socket.write(frameStart)
-      const client = yield* PlainClient.connect(to)
-      yield* client.put("small", "v")
-      const large = yield* Effect.forkChild(client.put("large", new Uint8Array(Limits.mebibyte)), {
-        startImmediately: true
+describe("clients that send only the start of a large request", () => {
+  it.live(
+    "are disconnected once another large request waits for the node's memory, and do not delay small requests",
+    () =>
+      Effect.gen(function* () {
+        const to = yield* serve({ clientStallMillis: 1_000 })
+        const held = yield* Effect.forEach(Array(16).keys(), () => Sockets.connecting(to))
+        for (const { socket } of held) socket.write(frameStart)
+        const client = yield* PlainClient.connect(to)
+        yield* client.put("small", "v")
+        const large = yield* Effect.forkChild(
+          client.put("large", new Uint8Array(Limits.mebibyte)),
+          {
+            startImmediately: true
+          }
+        )
+        // A connection reads its requests in order, so a second connection shows that others do not wait.
+        const other = yield* PlainClient.connect(to)
+        yield* other.put("small", "w")
+        yield* Fiber.join(large)
+        assert.isTrue(held.some(({ isClosed, isEnded }) => isClosed || isEnded))
       })
-      // A connection reads its requests in order, so use a second connection to show that others do not wait.
-      const other = yield* PlainClient.connect(to)
-      yield* other.put("small", "w")
-      yield* Fiber.join(large)
-      assert.isTrue(held.some(({ isClosed, isEnded }) => isClosed || isEnded))
-    })
   )
 
   it.live("stay connected while no other request waits for memory", () =>

@@ -10,24 +10,27 @@ import * as Requests from "../../../src/layers/rpc/Requests.ts"
 import { NodeStatus } from "../../../src/services/node/NodeStatus.ts"
 import { RequestCaller } from "../../../src/services/rpc/RequestCaller.ts"
 
-it.effect("a node that was removed refuses the very next request", () => {
-  let isRemoved = false
-  const status = NodeStatus.of({
-    read: () => ({ clusterId: "c".repeat(32), memberId: 1, nodeName: "n1" }) as never,
-    unready: () => (isRemoved ? { reason: "Removed", detail: "it was removed" } : undefined)
-  })
-  return Effect.gen(function* () {
-    const { serve } = yield* Requests.make
-    const request = serve({ headers: Headers.empty }, Effect.succeed("served"))
-    expect(yield* request).toBe("served")
-    isRemoved = true
-    expect(yield* Effect.flip(request)).toMatchObject({
-      _tag: "NotLeader",
-      detail: "it was removed"
+it.effect(
+  "a node refuses the very next client request with NotLeader once it knows that it was removed from the cluster",
+  () => {
+    let isRemoved = false
+    const status = NodeStatus.of({
+      read: () => ({ clusterId: "c".repeat(32), memberId: 1, nodeName: "n1" }) as never,
+      unready: () => (isRemoved ? { reason: "Removed", detail: "it was removed" } : undefined)
     })
-  }).pipe(
-    Effect.provide(Layer.provide(Drain.layer, NodeConfigLive.layer())),
-    Effect.provideService(NodeStatus, status),
-    Effect.provideService(RequestCaller, { _tag: "Client", pin: "a".repeat(64) as Pin })
-  )
-})
+    return Effect.gen(function* () {
+      const { serve } = yield* Requests.make
+      const request = serve({ headers: Headers.empty }, Effect.succeed("served"))
+      expect(yield* request).toBe("served")
+      isRemoved = true
+      expect(yield* Effect.flip(request)).toMatchObject({
+        _tag: "NotLeader",
+        detail: "it was removed"
+      })
+    }).pipe(
+      Effect.provide(Layer.provide(Drain.layer, NodeConfigLive.layer())),
+      Effect.provideService(NodeStatus, status),
+      Effect.provideService(RequestCaller, { _tag: "Client", pin: "a".repeat(64) as Pin })
+    )
+  }
+)

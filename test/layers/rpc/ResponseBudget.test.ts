@@ -16,31 +16,37 @@ const serve = Effect.map(servedNode, ({ endpoint, node }) => ({
   depths: Context.get(node, Telemetry).depths
 }))
 
-describe("the answers to a client that does not read", () => {
-  it.live("stay within its share, delay no other client, and are freed when it leaves", () =>
-    Effect.gen(function* () {
-      const { depths, to } = yield* serve
-      const client = yield* PlainClient.connect(to)
-      const value = new Uint8Array(Limits.valueBytesMax)
-      yield* client.put("k", value)
-      const other = yield* UnreadingClient.connecting(to)
-      other.get("k", 200)
-      yield* Sockets.until(() => depths.answerBytes() === 8 * Limits.mebibyte)
-      assert.strictEqual((yield* client.get("k"))?.value.length, value.length)
-      assert.isAtMost(depths.answerBytes(), 8 * Limits.mebibyte)
-      other.kill()
-      yield* Sockets.until(() => depths.answerBytes() === 0)
-      // Room for a transaction's largest response is reserved, and released once it has responded.
-      const get = { _tag: "Get", key: Buffer.from("k") } as const
-      const put = { _tag: "Put", key: Buffer.from("l"), value: Buffer.from("v") } as const
-      const { results } = yield* client.txn({ compares: [], onSuccess: [get, put], onFailure: [] })
-      assert.strictEqual(results[0]?._tag, "Found")
-      yield* Sockets.until(() => depths.answerBytes() === 0)
-    })
+describe("the responses to a client that does not read from its socket", () => {
+  it.live(
+    "hold at most 8 MiB of the node's memory, delay no other client, and are freed when the client disconnects",
+    () =>
+      Effect.gen(function* () {
+        const { depths, to } = yield* serve
+        const client = yield* PlainClient.connect(to)
+        const value = new Uint8Array(Limits.valueBytesMax)
+        yield* client.put("k", value)
+        const other = yield* UnreadingClient.connecting(to)
+        other.get("k", 200)
+        yield* Sockets.until(() => depths.answerBytes() === 8 * Limits.mebibyte)
+        assert.strictEqual((yield* client.get("k"))?.value.length, value.length)
+        assert.isAtMost(depths.answerBytes(), 8 * Limits.mebibyte)
+        other.kill()
+        yield* Sockets.until(() => depths.answerBytes() === 0)
+        // Room for a transaction's largest response is reserved, and released once it has responded.
+        const get = { _tag: "Get", key: Buffer.from("k") } as const
+        const put = { _tag: "Put", key: Buffer.from("l"), value: Buffer.from("v") } as const
+        const { results } = yield* client.txn({
+          compares: [],
+          onSuccess: [get, put],
+          onFailure: []
+        })
+        assert.strictEqual(results[0]?._tag, "Found")
+        yield* Sockets.until(() => depths.answerBytes() === 0)
+      })
   )
 })
 
-describe("the responses of a stream", () => {
+describe("the responses of watch streams whose client has stopped reading", () => {
   const value = new Uint8Array(Limits.valueBytesMax)
   const watchCount = 64
   /** A node whose responses to the watches of a client wait for that client. */
@@ -61,14 +67,16 @@ describe("the responses of a stream", () => {
     return { client, depths, other }
   })
 
-  it.live("stay within the budget of their connection, which frees it when it closes", () =>
-    Effect.gen(function* () {
-      const { client, depths, other } = yield* backedUp
-      assert.strictEqual((yield* client.get("k"))?.value.length, value.length)
-      assert.isAtMost(depths.answerBytes(), 8 * Limits.mebibyte)
-      other.kill()
-      yield* Sockets.until(() => depths.answerBytes() === 0)
-    })
+  it.live(
+    "hold at most 8 MiB of the node's memory, which is freed when the connection closes",
+    () =>
+      Effect.gen(function* () {
+        const { client, depths, other } = yield* backedUp
+        assert.strictEqual((yield* client.get("k"))?.value.length, value.length)
+        assert.isAtMost(depths.answerBytes(), 8 * Limits.mebibyte)
+        other.kill()
+        yield* Sockets.until(() => depths.answerBytes() === 0)
+      })
   )
 
   it.live(

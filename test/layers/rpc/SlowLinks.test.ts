@@ -38,7 +38,7 @@ const services = ClientConnections.layer.pipe(
   )
 )
 
-describe("a request that arrives in ten pieces", () => {
+describe("a request that reaches a node in ten chunks", () => {
   /** Returns the tags of the messages that reach the RPC server, which answers every ping. */
   const upload = Effect.fnUntraced(function* (caller: Caller, bytes: number, pauseMillis: number) {
     const { decode, encode } = (yield* RpcSerialization.RpcSerialization).makeUnsafe()
@@ -63,50 +63,54 @@ describe("a request that arrives in ten pieces", () => {
   }, Effect.provide(services))
 
   it.effect.each([kibibyte, mebibyte])(
-    "makes the node send keep-alive pongs while the pieces arrive slowly: %i bytes",
+    "makes the node send keep-alive messages while the chunks arrive slowly (size: %i bytes)",
     (bytes) =>
       Effect.map(upload(operator, bytes, 2_000), (tags) =>
         expect(tags).toEqual([...Array(8).fill("Ping"), "Request"])
       )
   )
 
-  it.effect("gets no pong if it is fast, or if its client has no access", () =>
-    Effect.gen(function* () {
-      expect(yield* upload(operator, mebibyte, 10)).toEqual(["Request"])
-      expect(yield* upload(stranger, kibibyte, 2_000)).toEqual(["Request"])
-    })
+  it.effect(
+    "causes no keep-alive message if the chunks arrive quickly, or if its client has no access",
+    () =>
+      Effect.gen(function* () {
+        expect(yield* upload(operator, mebibyte, 10)).toEqual(["Request"])
+        expect(yield* upload(stranger, kibibyte, 2_000)).toEqual(["Request"])
+      })
   )
 })
 
-describe("a response of 4 MiB that takes 80 s", () => {
+describe("a response of 4 MiB that takes 80 s over a slow link", () => {
   it.effect.each([
     { outcome: "arrives", when: "its client keeps reading" },
-    { outcome: "arrives", when: "a connection waits at its own limit", busyConnections: 1 },
+    { outcome: "arrives", when: "another connection is at its own limit", busyConnections: 1 },
     { outcome: "is cut off", when: "others wait for the node's memory", busyConnections: 9 },
     { outcome: "is cut off", when: "its client stops reading", piecesRead: 8 },
     { outcome: "is cut off", when: "its client has no access", caller: stranger }
-  ])("$outcome if $when", ({ busyConnections = 0, caller = operator, outcome, piecesRead = 16 }) =>
-    Effect.gen(function* () {
-      const context = yield* Layer.build(services)
-      const { accept, identified } = Context.get(context, ClientConnections.ClientConnections)
-      const { reads } = Context.get(context, ResponseBudget.NodeBudgets)
-      for (const busy of Array.from({ length: busyConnections }, () => new ConnectionBudget())) {
-        for (const bytes of [8 * mebibyte, 1]) reads.take(busy, { bytes, granted: () => {} })
-      }
-      const unread: Array<() => void> = []
-      const link = new Writable({ write: (_piece, _encoding, read) => void unread.push(read) })
-      const socket = Object.assign(link, {
-        bytesRead: 0,
-        destroySoon: link.destroy
-      }) as never as NetSocket
-      const response = yield* accept(socket, "client", (writes) =>
-        identified(socket, caller, writes(socket).write(new Uint8Array(4 * mebibyte)))
-      ).pipe(Effect.match({ onSuccess: () => "arrives", onFailure: () => "is cut off" }), start)
-      for (let piece = 0; piece < 16; piece++) {
-        yield* TestClock.adjust(5_000)
-        if (piece < piecesRead) unread.shift()?.()
-      }
-      expect(yield* Fiber.join(response)).toBe(outcome)
-    })
+  ])(
+    "is cut off only if its client stalls or lacks access, or the node needs the memory: it $outcome if $when",
+    ({ busyConnections = 0, caller = operator, outcome, piecesRead = 16 }) =>
+      Effect.gen(function* () {
+        const context = yield* Layer.build(services)
+        const { accept, identified } = Context.get(context, ClientConnections.ClientConnections)
+        const { reads } = Context.get(context, ResponseBudget.NodeBudgets)
+        for (const busy of Array.from({ length: busyConnections }, () => new ConnectionBudget())) {
+          for (const bytes of [8 * mebibyte, 1]) reads.take(busy, { bytes, granted: () => {} })
+        }
+        const unread: Array<() => void> = []
+        const link = new Writable({ write: (_piece, _encoding, read) => void unread.push(read) })
+        const socket = Object.assign(link, {
+          bytesRead: 0,
+          destroySoon: link.destroy
+        }) as never as NetSocket
+        const response = yield* accept(socket, "client", (writes) =>
+          identified(socket, caller, writes(socket).write(new Uint8Array(4 * mebibyte)))
+        ).pipe(Effect.match({ onSuccess: () => "arrives", onFailure: () => "is cut off" }), start)
+        for (let piece = 0; piece < 16; piece++) {
+          yield* TestClock.adjust(5_000)
+          if (piece < piecesRead) unread.shift()?.()
+        }
+        expect(yield* Fiber.join(response)).toBe(outcome)
+      })
   )
 })

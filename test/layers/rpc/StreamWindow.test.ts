@@ -51,9 +51,9 @@ const serving = Effect.fnUntraced(function* (sizes: ReadonlyArray<number>) {
   return { confirm, disconnects, protocol, sendAll, sentCount: () => sent, underWay }
 })
 
-describe("answers of a stream", () => {
+describe("the flow control of a streaming RPC", () => {
   it.effect(
-    "are sent without acknowledgement only up to a fixed count, and pause after a large answer until it is acknowledged",
+    "sends at most `aheadMax` unacknowledged responses, and sends nothing after a large response until it is acknowledged",
     () =>
       Effect.gen(function* () {
         const numbers = seededNumbers(11)
@@ -74,13 +74,15 @@ describe("answers of a stream", () => {
       }).pipe(Effect.scoped)
   )
 
-  it.effect("pause for a client that acknowledges none, and its disconnect is passed on", () =>
-    Effect.gen(function* () {
-      const { disconnects, protocol, sendAll, underWay } = yield* serving(Array(50).fill(10))
-      yield* sendAll
-      assert.lengthOf(underWay, StreamWindow.aheadMax)
-      yield* Queue.offer(disconnects, client)
-      assert.strictEqual(yield* Queue.take(protocol.disconnects), client)
-    }).pipe(Effect.scoped)
+  it.effect(
+    "stops sending to a client that acknowledges nothing, and still reports that client's disconnect to the RPC server",
+    () =>
+      Effect.gen(function* () {
+        const { disconnects, protocol, sendAll, underWay } = yield* serving(Array(50).fill(10))
+        yield* sendAll
+        assert.lengthOf(underWay, StreamWindow.aheadMax)
+        yield* Queue.offer(disconnects, client)
+        assert.strictEqual(yield* Queue.take(protocol.disconnects), client)
+      }).pipe(Effect.scoped)
   )
 })

@@ -30,34 +30,36 @@ const serve = (script: Stub.Script, settings: Partial<NodeConfig["Service"]> = {
     })
   )
 
-describe("pending requests of clients", () => {
-  it.live("are refused beyond the limit on the bytes of writes", () =>
-    Effect.gen(function* () {
-      const gate = yield* Deferred.make<void>()
-      const client = yield* PlainClient.connect(
-        yield* serve(
-          { beforeWrite: Deferred.await(gate) },
-          { clientWriteBytesMax: 3 * Limits.mebibyte }
+describe("client requests at a busy node", () => {
+  it.live(
+    "are refused with TooManyProposals if they would raise the bytes of pending writes above `clientWriteBytesMax`",
+    () =>
+      Effect.gen(function* () {
+        const gate = yield* Deferred.make<void>()
+        const client = yield* PlainClient.connect(
+          yield* serve(
+            { beforeWrite: Deferred.await(gate) },
+            { clientWriteBytesMax: 3 * Limits.mebibyte }
+          )
         )
-      )
-      const value = new Uint8Array(Limits.mebibyte)
-      const put = (key: string) =>
-        Effect.forkChild(client.put(key, value), { startImmediately: true })
-      const first = yield* put("a")
-      const second = yield* put("b")
-      const refused = yield* Effect.flip(client.put("c", value))
-      assert.instanceOf(refused, TooManyProposals)
-      assert.strictEqual(refused.pendingCount, 2)
-      const txn = { compares: [], onFailure: [] }
-      const onSuccess = [{ _tag: "Put", key: new Uint8Array(1), value }] as const
-      assert.instanceOf(yield* Effect.flip(client.txn({ ...txn, onSuccess })), TooManyProposals)
-      // Small writes still fit, and reads need no room.
-      const small = yield* Effect.forkChild(client.put("d", "v"), { startImmediately: true })
-      assert.isUndefined(yield* client.get("e"))
-      yield* Deferred.succeed(gate, undefined)
-      yield* Effect.all([first, second, small].map((fiber) => Fiber.join(fiber)))
-      yield* client.put("c", value)
-    })
+        const value = new Uint8Array(Limits.mebibyte)
+        const put = (key: string) =>
+          Effect.forkChild(client.put(key, value), { startImmediately: true })
+        const first = yield* put("a")
+        const second = yield* put("b")
+        const refused = yield* Effect.flip(client.put("c", value))
+        assert.instanceOf(refused, TooManyProposals)
+        assert.strictEqual(refused.pendingCount, 2)
+        const txn = { compares: [], onFailure: [] }
+        const onSuccess = [{ _tag: "Put", key: new Uint8Array(1), value }] as const
+        assert.instanceOf(yield* Effect.flip(client.txn({ ...txn, onSuccess })), TooManyProposals)
+        // Small writes still fit, and reads need no room.
+        const small = yield* Effect.forkChild(client.put("d", "v"), { startImmediately: true })
+        assert.isUndefined(yield* client.get("e"))
+        yield* Deferred.succeed(gate, undefined)
+        yield* Effect.all([first, second, small].map((fiber) => Fiber.join(fiber)))
+        yield* client.put("c", value)
+      })
   )
 
   it.live("all succeed even if their writes total twice `pendingBytesMax`", () =>
@@ -76,7 +78,7 @@ describe("pending requests of clients", () => {
     })
   )
 
-  it.live("are refused beyond the limit on their count, reads included", () =>
+  it.live("are refused once `clientRequestsMax` requests are pending, reads included", () =>
     Effect.gen(function* () {
       const gate = yield* Deferred.make<void>()
       const at = yield* serve(
