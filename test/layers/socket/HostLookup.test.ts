@@ -43,7 +43,7 @@ const open = Effect.gen(function* () {
   return { ...names, answered, attempt, lines: () => log.all.map(({ message }) => message) }
 })
 
-it.effect("an IP address needs no lookup", () =>
+it.effect("resolving a host that is already an IP address makes no DNS lookup", () =>
   Effect.gen(function* () {
     const { hosts, provide } = yield* open
     for (const host of [first, "::1"]) {
@@ -53,21 +53,23 @@ it.effect("an IP address needs no lookup", () =>
   })
 )
 
-it.effect("attempts share one lookup, even after earlier attempts have given up", () =>
-  Effect.gen(function* () {
-    const { answerAfter, attempt, hosts } = yield* open
-    yield* Fiber.interrupt(yield* attempt())
-    const late = yield* attempt()
-    yield* TestClock.adjust(waitMillisMax)
-    expect(yield* Fiber.join(late)).toBe("no address for n1.test within 15000 ms")
-    const attempts = [yield* attempt(), yield* attempt(pinned)]
-    yield* answerAfter(waitMillisMax - 1, first)
-    expect([yield* Fiber.joinAll(attempts), hosts]).toEqual([[first, first], ["n1.test"]])
-  })
+it.effect(
+  "connection attempts to one host name share a pending DNS lookup, even after the attempt that started it has given up",
+  () =>
+    Effect.gen(function* () {
+      const { answerAfter, attempt, hosts } = yield* open
+      yield* Fiber.interrupt(yield* attempt())
+      const late = yield* attempt()
+      yield* TestClock.adjust(waitMillisMax)
+      expect(yield* Fiber.join(late)).toBe("no address for n1.test within 15000 ms")
+      const attempts = [yield* attempt(), yield* attempt(pinned)]
+      yield* answerAfter(waitMillisMax - 1, first)
+      expect([yield* Fiber.joinAll(attempts), hosts]).toEqual([[first, first], ["n1.test"]])
+    })
 )
 
 it.effect.each([{}, pinned])(
-  "if a host name gets a new address, the next connection attempt uses it: %o",
+  "if a host name gets a new address, the next connection attempt uses that address (options: %o)",
   (options) =>
     Effect.gen(function* () {
       const { answered } = yield* open

@@ -63,25 +63,27 @@ const firstBytes = (socket: Socket) =>
   )
 
 describe("the connections of an HTTP server", () => {
-  it.live("are closed at the limit to make room, the longest idle first", () =>
-    Effect.gen(function* () {
-      const { ask, held, hold, open } = yield* served(false)
-      const busy = yield* hold
-      const silent = yield* open()
-      const slow = yield* open("GET / HTTP/1.1\r\nHost:")
-      yield* open()
-      assert.strictEqual(yield* ask, "now")
-      yield* closed(silent)
-      yield* open()
-      yield* open()
-      yield* closed(slow)
-      held[0]!.end("late")
-      assert.match(yield* firstBytes(busy), /late/)
-    }).pipe(Effect.scoped)
+  it.live(
+    "are closed to admit new connections at the connection limit, the longest idle first",
+    () =>
+      Effect.gen(function* () {
+        const { ask, held, hold, open } = yield* served(false)
+        const busy = yield* hold
+        const silent = yield* open()
+        const slow = yield* open("GET / HTTP/1.1\r\nHost:")
+        yield* open()
+        assert.strictEqual(yield* ask, "now")
+        yield* closed(silent)
+        yield* open()
+        yield* open()
+        yield* closed(slow)
+        held[0]!.end("late")
+        assert.match(yield* firstBytes(busy), /late/)
+      }).pipe(Effect.scoped)
   )
 
   it.live(
-    "stay open at the limit if all are busy, unless the server expects only quick requests",
+    "stay open at the connection limit if all are busy, but a server that expects only quick requests closes the oldest",
     () =>
       Effect.gen(function* () {
         const patient = yield* served(false)
@@ -97,7 +99,7 @@ describe("the connections of an HTTP server", () => {
       }).pipe(Effect.scoped)
   )
 
-  it.live("are closed if a request is not completed in time", () =>
+  it.live("are closed if the client does not finish sending its request in time", () =>
     Effect.gen(function* () {
       const { ask, open } = yield* served(false, 100)
       const post = "POST /held HTTP/1.1\r\nHost: x\r\nContent-Length: 9\r\n\r\n1"

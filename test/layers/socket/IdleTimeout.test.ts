@@ -15,7 +15,7 @@ const listening = (heard: () => number | undefined) =>
     })
   )
 
-describe("the idle time-out", () => {
+describe("the idle time-out of a connection", () => {
   it.effect("fires after four intervals in a row without data", () =>
     Effect.gen(function* () {
       let heard = 7

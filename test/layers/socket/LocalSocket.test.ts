@@ -29,30 +29,34 @@ const heardFrom = (path: string) =>
     })
   )
 
-describe("a socket in a directory", () => {
+describe("a node's Unix socket", () => {
   for (const [what, name] of [
     ["a short path", "data"],
-    ["a path longer than a socket may have", "d".repeat(150)]
+    ["a path beyond the length limit of Unix sockets", "d".repeat(150)]
   ] as const) {
-    it.effect(`replaces a leftover file, and has mode 0600, at ${what}`, () =>
-      Effect.gen(function* () {
-        const parent = join(yield* directory, name)
-        mkdirSync(parent)
-        const path = join(parent, LocalSocket.fileName)
-        writeFileSync(path, "left behind")
-        yield* LocalSocket.listening(path, greeting)
-        expect(statSync(path).mode & 0o777).toBe(0o600)
-        expect(yield* heardFrom(path)).toBe("welcome")
-      })
+    it.effect(
+      `replaces a leftover file of the same name, gets mode 0600 and accepts connections at ${what}`,
+      () =>
+        Effect.gen(function* () {
+          const parent = join(yield* directory, name)
+          mkdirSync(parent)
+          const path = join(parent, LocalSocket.fileName)
+          writeFileSync(path, "left behind")
+          yield* LocalSocket.listening(path, greeting)
+          expect(statSync(path).mode & 0o777).toBe(0o600)
+          expect(yield* heardFrom(path)).toBe("welcome")
+        })
     )
   }
 
-  it.effect("fails with an error, not a defect, if it cannot be created or is missing", () =>
-    Effect.gen(function* () {
-      const nowhere = join(yield* directory, "no", "d".repeat(150), LocalSocket.fileName)
-      const failure = yield* Effect.flip(LocalSocket.listening(nowhere, greeting))
-      expect(failure._tag).toBe("ListenFailure")
-      expect(yield* Effect.flip(LocalSocket.dialled(nowhere))).toBeInstanceOf(Error)
-    })
+  it.effect(
+    "fails to listen or to connect with an error, not a defect, if its directory does not exist",
+    () =>
+      Effect.gen(function* () {
+        const nowhere = join(yield* directory, "no", "d".repeat(150), LocalSocket.fileName)
+        const failure = yield* Effect.flip(LocalSocket.listening(nowhere, greeting))
+        expect(failure._tag).toBe("ListenFailure")
+        expect(yield* Effect.flip(LocalSocket.dialled(nowhere))).toBeInstanceOf(Error)
+      })
   )
 })

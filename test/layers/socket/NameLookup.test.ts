@@ -35,20 +35,24 @@ const codeOf = (failure: ListenFailure) => {
   return code
 }
 
-it.effect("retries a temporary DNS failure for a limited time, and no other failure", () =>
-  Effect.gen(function* () {
-    let tries = 0
-    const listening = Effect.suspend(() => (++tries < 5 ? Effect.fail(forNow) : Effect.succeed(7)))
-    const waiting = yield* Effect.forkChild(NameLookup.awaited(listening))
-    yield* TestClock.adjust("10 seconds")
-    expect(yield* Fiber.join(waiting)).toBe(7)
-    expect(yield* Effect.flip(NameLookup.awaited(Effect.fail(forGood)))).toBe(forGood)
+it.effect(
+  "a node that resolves its listen address retries a temporary DNS failure for a limited time, and does not retry a permanent failure",
+  () =>
+    Effect.gen(function* () {
+      let tries = 0
+      const listening = Effect.suspend(() =>
+        ++tries < 5 ? Effect.fail(forNow) : Effect.succeed(7)
+      )
+      const waiting = yield* Effect.forkChild(NameLookup.awaited(listening))
+      yield* TestClock.adjust("10 seconds")
+      expect(yield* Fiber.join(waiting)).toBe(7)
+      expect(yield* Effect.flip(NameLookup.awaited(Effect.fail(forGood)))).toBe(forGood)
 
-    const never = yield* Effect.forkChild(Effect.flip(NameLookup.awaited(Effect.fail(forNow))))
-    yield* TestClock.adjust("2 minutes")
-    expect(yield* Fiber.join(never)).toBe(forNow)
-    expect([codeOf(forNow), codeOf(forGood)]).toEqual([75, 1])
-  })
+      const never = yield* Effect.forkChild(Effect.flip(NameLookup.awaited(Effect.fail(forNow))))
+      yield* TestClock.adjust("2 minutes")
+      expect(yield* Fiber.join(never)).toBe(forNow)
+      expect([codeOf(forNow), codeOf(forGood)]).toEqual([75, 1])
+    })
 )
 
 /** Makes every host name resolve to `address`, as a line in /etc/hosts would. */
@@ -89,7 +93,7 @@ const listeners = {
 }
 
 it.live.each(["--peer-listen", "--listen"] as const)(
-  "warns before the node is ready if the name in %s means loopback",
+  "a starting node warns if the host name in %s resolves to a loopback address, unless that name is localhost",
   (flag) =>
     Effect.gen(function* () {
       const linesOf = Effect.fnUntraced(function* (host: string, address: string) {

@@ -22,7 +22,7 @@ const begun = <A, E>(effect: Effect.Effect<A, E>) =>
   Effect.forkChild(effect, { startImmediately: true })
 
 describe("SocketWriter", () => {
-  it.live("sends frames whole and in their order, whatever their sizes", () =>
+  it.live("sends concurrently written buffers whole and in order, whatever their sizes", () =>
     Effect.gen(function* () {
       const { far, near } = yield* connected
       const frames = [3, 700_000, 1, 0, 5_000_000, 12, 262_144, 7].map((size, at) =>
@@ -55,14 +55,16 @@ describe("SocketWriter", () => {
     })
   )
 
-  it.live("fails at once on a closed connection, even if it is uninterruptible", () =>
-    Effect.gen(function* () {
-      const { far, near } = yield* connected
-      far.socket.resetAndDestroy()
-      yield* Sockets.until(() => near.socket.closed)
-      const write = Effect.uninterruptible(Effect.flip(near.write(Buffer.alloc(large))))
-      expect((yield* write).reason._tag).toBe("SocketWriteError")
-    })
+  it.live(
+    "fails a write on a closed connection at once, even if the writing fiber is uninterruptible",
+    () =>
+      Effect.gen(function* () {
+        const { far, near } = yield* connected
+        far.socket.resetAndDestroy()
+        yield* Sockets.until(() => near.socket.closed)
+        const write = Effect.uninterruptible(Effect.flip(near.write(Buffer.alloc(large))))
+        expect((yield* write).reason._tag).toBe("SocketWriteError")
+      })
   )
 
   it.live("closes the connection even if the peer does not read the last bytes", () =>
