@@ -87,8 +87,8 @@ const responseTo = (options: tls.ConnectionOptions) =>
     socket.on("close", () => resume(Effect.succeed(received)))
   })
 
-describe("a node that listens beyond its machine", () => {
-  live("serves a client with a known key, and refuses an unknown key", () =>
+describe("a node that accepts remote clients over TLS", () => {
+  live("serves a client with a known TLS key, and refuses a client with an unknown TLS key", () =>
     Effect.gen(function* () {
       const { at, written } = yield* served()
       const client = yield* PlainClient.connect(at, { credentials: { key: app, fingerprint } })
@@ -102,48 +102,54 @@ describe("a node that listens beyond its machine", () => {
     })
   )
 
-  live("keeps an active client, and limits each client to its share of connections", () =>
-    Effect.gen(function* () {
-      const silenceMillis = 2_000
-      const { at } = yield* served(() => cluster, {
-        clientSilenceMillis: silenceMillis,
-        clientConnectionsMax: 8
+  live(
+    "keeps an active client connected beyond the idle time-out, and limits each client to its share of connections",
+    () =>
+      Effect.gen(function* () {
+        const silenceMillis = 2_000
+        const { at } = yield* served(() => cluster, {
+          clientSilenceMillis: silenceMillis,
+          clientConnectionsMax: 8
+        })
+        const credentials = { key: app, fingerprint }
+        const client = yield* PlainClient.connect(at, { credentials })
+        const until = (yield* Clock.currentTimeMillis) + 1.5 * silenceMillis
+        while ((yield* Clock.currentTimeMillis) < until) yield* client.put("k", "v")
+        yield* PlainClient.connect(at, { credentials })
+        // The limit is two, a quarter of eight.
+        const third = PlainClient.connect(at, { credentials })
+        expect((yield* Effect.flip(third))._tag).toBe("EndpointUnreachable")
+        yield* PlainClient.connect(at, { credentials: { key: stranger, fingerprint } })
       })
-      const credentials = { key: app, fingerprint }
-      const client = yield* PlainClient.connect(at, { credentials })
-      const until = (yield* Clock.currentTimeMillis) + 1.5 * silenceMillis
-      while ((yield* Clock.currentTimeMillis) < until) yield* client.put("k", "v")
-      yield* PlainClient.connect(at, { credentials })
-      // The limit is two, a quarter of eight.
-      const third = PlainClient.connect(at, { credentials })
-      expect((yield* Effect.flip(third))._tag).toBe("EndpointUnreachable")
-      yield* PlainClient.connect(at, { credentials: { key: stranger, fingerprint } })
-    })
   )
 
-  live("catches up first if it has yet to apply the keys of the cluster", () =>
-    Effect.gen(function* () {
-      let key: NodeKey.PrivateKey | undefined
-      const catchesUp = Effect.sync(() => {
-        key = cluster
+  live(
+    "catches up with the log, and then serves a connecting client, if it does not have the cluster key yet",
+    () =>
+      Effect.gen(function* () {
+        let key: NodeKey.PrivateKey | undefined
+        const catchesUp = Effect.sync(() => {
+          key = cluster
+        })
+        const { at, written } = yield* served(() => key, {}, Effect.delay(catchesUp, 50))
+        const client = yield* PlainClient.connect(at, { credentials: { key: app, fingerprint } })
+        yield* client.put("k", "v")
+        expect(written.count).toBe(1)
       })
-      const { at, written } = yield* served(() => key, {}, Effect.delay(catchesUp, 50))
-      const client = yield* PlainClient.connect(at, { credentials: { key: app, fingerprint } })
-      yield* client.put("k", "v")
-      expect(written.count).toBe(1)
-    })
   )
 
-  live("disconnects a client that uses plaintext, no key or another protocol", () =>
-    Effect.gen(function* () {
-      const { at } = yield* served()
-      const inClear = yield* Effect.flip(PlainClient.connect(at))
-      expect(inClear._tag).toBe("EndpointUnreachable")
-      expect(
-        yield* responseTo({ ...at, ALPNProtocols: ["sealog/1"], rejectUnauthorized: false })
-      ).toBe("")
-      expect(yield* responseTo({ ...at, ...NodeTls.keysOf(app, ["h2"]) })).toBe("")
-    })
+  live(
+    "disconnects a client that uses plaintext, presents no TLS key, or speaks another protocol",
+    () =>
+      Effect.gen(function* () {
+        const { at } = yield* served()
+        const inClear = yield* Effect.flip(PlainClient.connect(at))
+        expect(inClear._tag).toBe("EndpointUnreachable")
+        expect(
+          yield* responseTo({ ...at, ALPNProtocols: ["sealog/1"], rejectUnauthorized: false })
+        ).toBe("")
+        expect(yield* responseTo({ ...at, ...NodeTls.keysOf(app, ["h2"]) })).toBe("")
+      })
   )
 
   live(
@@ -167,16 +173,18 @@ describe("a node that listens beyond its machine", () => {
   )
 })
 
-describe("a node that has not applied the grants yet", () => {
-  live("returns the leader's AccessDenied, and nothing is written", () =>
-    Effect.gen(function* () {
-      const { beforeWrite, written } = counted()
-      const leader = yield* serve({ beforeWrite, access: () => access })
-      const client = yield* PlainClient.connect(yield* serve(following(() => leader)))
-      const refusal = yield* Effect.flip(client.put("k", "v"))
-      expect(refusal).toMatchObject({ _tag: "AccessDenied", reason: "notProven" })
-      expect(written.count).toBe(0)
-    })
+describe("a follower that has not yet applied the grants that restrict access", () => {
+  live(
+    "forwards an unauthenticated client's write and returns the leader's AccessDenied, and nothing is written",
+    () =>
+      Effect.gen(function* () {
+        const { beforeWrite, written } = counted()
+        const leader = yield* serve({ beforeWrite, access: () => access })
+        const client = yield* PlainClient.connect(yield* serve(following(() => leader)))
+        const refusal = yield* Effect.flip(client.put("k", "v"))
+        expect(refusal).toMatchObject({ _tag: "AccessDenied", reason: "notProven" })
+        expect(written.count).toBe(0)
+      })
   )
 })
 

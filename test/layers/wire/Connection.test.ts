@@ -19,13 +19,15 @@ const closedSocket = Effect.promise(async () => {
   return socket
 })
 
-it.live("a connection on a socket that has already closed ends, so that its user dials again", () =>
-  Effect.gen(function* () {
-    const { answers, ended, isOpen } = yield* Connection.open("a member", closedSocket)
-    assert.strictEqual((yield* Effect.flip(answers))._tag, "EndpointUnreachable")
-    yield* ended
-    assert.isFalse(isOpen())
-  })
+it.live(
+  "a connection that is opened on an already closed socket fails with EndpointUnreachable, and does not count as open",
+  () =>
+    Effect.gen(function* () {
+      const { answers, ended, isOpen } = yield* Connection.open("a member", closedSocket)
+      assert.strictEqual((yield* Effect.flip(answers))._tag, "EndpointUnreachable")
+      yield* ended
+      assert.isFalse(isOpen())
+    })
 )
 
 it.live("a server does not wait for bytes from a socket that has already closed", () =>

@@ -45,45 +45,51 @@ const nodeWith = (framed: Effect.Effect<unknown, unknown>) => {
   return { asked: requests, node: node as unknown as Rpc }
 }
 
-describe("calls to a node that does not support frames (several calls in one request)", () => {
-  it.effect("are sent one by one, and later calls do not try a combined request again", () =>
-    Effect.gen(function* () {
-      const { asked: requests, node } = nodeWith(Effect.die("Unknown request tag: KvWriteAll"))
-      const answers = yield* FramedCalls.writeAll(node, writes)
-      const revision = 3 as Revision
-      expect(answers).toEqual([
-        KvResult.encode({ _tag: "Written", revision }),
-        full,
-        KvResult.encode({ _tag: "TxnDone", succeeded: true, revision, results: [] })
-      ])
-      yield* FramedCalls.writeAll(node, writes.slice(0, 1))
-      expect(requests).toEqual(["KvWriteAll", "KvPut", "KvDelete", "KvTxn", "KvPut"])
-    })
-  )
-
-  it.effect("are not repeated one by one if the frame fails for another reason", () =>
-    Effect.gen(function* () {
-      for (const framed of [Effect.die("a bug"), Effect.fail(new NotLeader({ leader: 2 }))]) {
-        const { asked: requests, node } = nodeWith(framed)
-        expect((yield* Effect.exit(FramedCalls.writeAll(node, writes)))._tag).toBe("Failure")
-        expect(requests).toEqual(["KvWriteAll"])
-      }
-    })
-  )
-
-  it.live("fall back to single calls over a real socket too", () =>
-    Effect.gen(function* () {
-      // The stub's store has no frames, so its node responds like an earlier release.
-      const at = yield* serve({ beforeWrite: Effect.void })
-      const way = yield* RpcEndpoints.make([at])
-      yield* way.ask("never", (node) => node.KvPut({ key: bytes("k"), value: bytes("v") }))
-      const [found, none] = yield* way.ask("always", (node) =>
-        FramedCalls.getAll(node, [bytes("k"), bytes("none")], {})
-      )
-      expect(KvResult.decode(found as Uint8Array)).toMatchObject({
-        success: { _tag: "Found", found: { revision: 1 } }
+describe("calls that a client combines into one request", () => {
+  it.effect(
+    "are resent one by one if the node does not support combined requests, and later calls to that node are not combined",
+    () =>
+      Effect.gen(function* () {
+        const { asked: requests, node } = nodeWith(Effect.die("Unknown request tag: KvWriteAll"))
+        const answers = yield* FramedCalls.writeAll(node, writes)
+        const revision = 3 as Revision
+        expect(answers).toEqual([
+          KvResult.encode({ _tag: "Written", revision }),
+          full,
+          KvResult.encode({ _tag: "TxnDone", succeeded: true, revision, results: [] })
+        ])
+        yield* FramedCalls.writeAll(node, writes.slice(0, 1))
+        expect(requests).toEqual(["KvWriteAll", "KvPut", "KvDelete", "KvTxn", "KvPut"])
       })
-      expect(none).toEqual(KvResult.encode({ _tag: "NotFound" }))
-    })
+  )
+
+  it.effect(
+    "are not resent one by one if the combined request fails with a defect or with NotLeader",
+    () =>
+      Effect.gen(function* () {
+        for (const framed of [Effect.die("a bug"), Effect.fail(new NotLeader({ leader: 2 }))]) {
+          const { asked: requests, node } = nodeWith(framed)
+          expect((yield* Effect.exit(FramedCalls.writeAll(node, writes)))._tag).toBe("Failure")
+          expect(requests).toEqual(["KvWriteAll"])
+        }
+      })
+  )
+
+  it.live(
+    "are resent one by one over a real socket too, if the node does not support combined requests",
+    () =>
+      Effect.gen(function* () {
+        // The stub's store has no frames, so its node responds like an earlier release.
+        const at = yield* serve({ beforeWrite: Effect.void })
+        const way = yield* RpcEndpoints.make([at])
+        yield* way.ask("never", (node) => node.KvPut({ key: bytes("k"), value: bytes("v") }))
+        const [found, none] = yield* way.ask("always", (node) =>
+          FramedCalls.getAll(node, [bytes("k"), bytes("none")], {})
+        )
+        expect(KvResult.decode(found as Uint8Array)).toMatchObject({
+          success: { _tag: "Found", found: { revision: 1 } }
+        })
+        expect(none).toEqual(KvResult.encode({ _tag: "NotFound" }))
+      })
   )
 })
