@@ -288,7 +288,7 @@ const embedded = () =>
     Layer.provide([kek(), Layer.succeed(References.MinimumLogLevel, "None")])
   )
 
-describe("the key-value behavior that every API must share", () => {
+describe("the key-value behavior that every API must share with a reference model", () => {
   it.live("holds for the embedded store", () =>
     Effect.flatMap(ownServices, (way) => check(way, allSteps)).pipe(Effect.provide(embedded()))
   )
@@ -296,23 +296,25 @@ describe("the key-value behavior that every API must share", () => {
   it.live("holds for the Effect client", () => remote(() => ownServices))
 
   // The other remote ways take the direct path after their first frame.
-  it.live("holds for the Effect client through RPC alone", () =>
-    remote((address) =>
-      Effect.gen(function* () {
-        const way = yield* Endpoints.make([Endpoint.parse(address)!])
-        // A request with a header always goes through RPC.
-        const ask: typeof way.ask = (repeat, call) =>
-          RpcClient.withHeaders(way.ask(repeat, call), { path: "rpc" })
-        const services = Layer.merge(KvStoreClient.layer, WatchClient.layer).pipe(
-          Layer.provide(
-            Layer.succeed(ClientTransport, { way: { ...way, ask }, deadlineMillis: 30_000 })
+  it.live(
+    "holds for the Effect client when all its requests go through RPC instead of direct messages",
+    () =>
+      remote((address) =>
+        Effect.gen(function* () {
+          const way = yield* Endpoints.make([Endpoint.parse(address)!])
+          // A request with a header always goes through RPC.
+          const ask: typeof way.ask = (repeat, call) =>
+            RpcClient.withHeaders(way.ask(repeat, call), { path: "rpc" })
+          const services = Layer.merge(KvStoreClient.layer, WatchClient.layer).pipe(
+            Layer.provide(
+              Layer.succeed(ClientTransport, { way: { ...way, ask }, deadlineMillis: 30_000 })
+            )
           )
-        )
-        const context = yield* Layer.build(Layer.fresh(services))
-        const [store, watch] = yield* Effect.provideContext(Effect.all([KvStore, Watch]), context)
-        return Ways.services(ByteArguments.kvStore(store), ByteArguments.watch(watch))
-      })
-    )
+          const context = yield* Layer.build(Layer.fresh(services))
+          const [store, watch] = yield* Effect.provideContext(Effect.all([KvStore, Watch]), context)
+          return Ways.services(ByteArguments.kvStore(store), ByteArguments.watch(watch))
+        })
+      )
   )
 
   it.live("holds for the promise client", () =>
@@ -324,11 +326,11 @@ describe("the key-value behavior that every API must share", () => {
     )
   )
 
-  it.live("holds for HTTP", () =>
+  it.live("holds for the HTTP gateway", () =>
     remote(() => Effect.map(servedGateway(), ({ ask }) => Ways.http(ask)), httpSteps)
   )
 
-  it.live("holds for a sample on the command line", () =>
+  it.live("holds for the command line, on a sample of the operations", () =>
     remote(
       (address) =>
         Effect.map(temporaryDirectory, (directory) =>
@@ -338,15 +340,17 @@ describe("the key-value behavior that every API must share", () => {
     )
   )
 
-  it.live("lets a range read the longest key, and a client of an earlier release watch it", () =>
-    Effect.gen(function* () {
-      const [store, watch] = yield* Effect.all([KvStore, Watch])
-      const key = "k".repeat(keyBytesMax)
-      yield* watch.keep({})
-      const { revision: from } = yield* store.put(Buffer.from(key), Buffer.of())
-      expect((yield* store.range({ span: KvSpan.key(key), limit: 9 })).entries).toHaveLength(1)
-      const sets = watch.changes({ span: KvSpan.between(key, `${key}\0`), from })
-      expect(yield* Stream.runCollect(Stream.take(sets, 1))).toMatchObject([{ revision: from }])
-    }).pipe(Effect.provide(embedded()))
+  it.live(
+    "includes a range read of a key of the maximum length, and a watch of that key with the span that earlier clients send",
+    () =>
+      Effect.gen(function* () {
+        const [store, watch] = yield* Effect.all([KvStore, Watch])
+        const key = "k".repeat(keyBytesMax)
+        yield* watch.keep({})
+        const { revision: from } = yield* store.put(Buffer.from(key), Buffer.of())
+        expect((yield* store.range({ span: KvSpan.key(key), limit: 9 })).entries).toHaveLength(1)
+        const sets = watch.changes({ span: KvSpan.between(key, `${key}\0`), from })
+        expect(yield* Stream.runCollect(Stream.take(sets, 1))).toMatchObject([{ revision: from }])
+      }).pipe(Effect.provide(embedded()))
   )
 })
