@@ -69,18 +69,18 @@ const deviations: ReadonlyArray<Partial<Report.Report>> = [
   { inClear: inClear({}, { hasControl: true }) }
 ]
 
-describe("the report of the demonstration", () => {
-  it("lists no shortcoming for a correct run", () => {
+describe("the check of the report of `npm run demo`", () => {
+  it("finds no problem in the report of a correct run", () => {
     assert.deepStrictEqual(Report.shortcomings(validReport), [])
   })
 
-  it.each(deviations)("lists a shortcoming for %o", (deviation) => {
+  it.each(deviations)("finds one problem in a report with the wrong value %o", (deviation) => {
     assert.lengthOf(Report.shortcomings({ ...validReport, ...deviation }), 1)
   })
 })
 
-describe("the clients of the demonstration", () => {
-  it.live("count every error", () =>
+describe("the writing clients of `npm run demo`", () => {
+  it.live("count each failure, such as an unreachable node, as a client error", () =>
     Effect.gen(function* () {
       const [port] = (yield* keptPorts(1)) as [number]
       const ledger = new Writers.Ledger()
