@@ -40,7 +40,7 @@ describe("deploy/kubernetes.yaml", () => {
     ["securityContext:", "securityContex:"],
     ["podManagementPolicy: Parallel", "podManagementPolicy: Paralel"],
     ["replicas: 3", "replicas: 3.5"]
-  ])("fails the schema check with a planted mistake: %s", ([right, wrong]) =>
+  ])("fails the Kubernetes schema check if this text in it is mistyped: %s", ([right, wrong]) =>
     Effect.gen(function* () {
       const slipped = Manifest.parse(Manifest.text.replace(right!, wrong!))
       const complaints = yield* KubernetesSchemas.complaints(slipped)
@@ -75,7 +75,7 @@ describe("deploy/kubernetes.yaml", () => {
     )
   })
 
-  it("names the image of this release", () => {
+  it("uses the container image of the current Sealog version", () => {
     const { containers } = Manifest.ofKind("StatefulSet").spec!.template.spec!
     expect(containers[0]!.image).toBe(`sealog:${version}`)
   })

@@ -90,21 +90,24 @@ describe("the systemd units in deploy/", () => {
     })
   )
 
-  it("restart a node that the reload signal has ended during its start", () => {
+  it("make systemd restart a node that the reload signal kills while it is still starting", () => {
     const text = readFileSync(unit, "utf8")
     const [, signal] = /^ExecReload=.*kill -(\w+)/m.exec(text)!
     expect(text.split("\n")).toContain(`RestartForceExitStatus=SIG${signal}`)
   })
 
-  it.each(units.slice(0, 2))("%s has exactly one source for the KEK with each drop-in", (name) => {
-    const text = readFileSync(join(deploy, name), "utf8")
-    expect(text).not.toMatch(/^ExecStart=.*--kek/m)
-    const sources = ["", ...dropIns].map((dropIn) => kekSourcesOf(text + dropIn))
-    expect(sources).toEqual([["FILE"], ["COMMAND"], ["PKCS11"], ["FILE"]])
-    // Without such a line, systemd does not start the unit once the KEK file is gone.
-    for (const dropIn of dropIns)
-      expect(dropIn).toMatch(/^(SetCredential|LoadCredentialEncrypted)=kek:/m)
-  })
+  it.each(units.slice(0, 2))(
+    "give %s exactly one KEK source, with any drop-in file of the manual",
+    (name) => {
+      const text = readFileSync(join(deploy, name), "utf8")
+      expect(text).not.toMatch(/^ExecStart=.*--kek/m)
+      const sources = ["", ...dropIns].map((dropIn) => kekSourcesOf(text + dropIn))
+      expect(sources).toEqual([["FILE"], ["COMMAND"], ["PKCS11"], ["FILE"]])
+      // Without such a line, systemd does not start the unit once the KEK file is gone.
+      for (const dropIn of dropIns)
+        expect(dropIn).toMatch(/^(SetCredential|LoadCredentialEncrypted)=kek:/m)
+    }
+  )
 
   StraceProcess.itTraced("allow every system call that a node makes", () =>
     Effect.gen(function* () {
