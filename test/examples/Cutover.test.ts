@@ -42,7 +42,7 @@ const open = Effect.fnUntraced(function* (swappedAt: (name: string) => PartRepla
   return { leader: withRole("Leader"), follower: withRole("Follower") }
 })
 
-it.effect("the cutover example stores every write with the default layers", () =>
+it.effect("the cutover example stores all its writes if no layer of its nodes is replaced", () =>
   Effect.gen(function* () {
     const { follower } = yield* open(() => ({}))
     yield* Effect.provide(program, follower)

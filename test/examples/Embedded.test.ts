@@ -83,7 +83,7 @@ const balance = (account: string) =>
 const enableStorage = Effect.flatMap(EncryptionAdmin, (admin) => admin.enableStorageEnvelope)
 const cutOver = Effect.flatMap(Cutover, (cutover) => cutover.enableRaftEnvelope)
 
-describe("the embedded example, in memory", () => {
+describe("the example of a bank ledger on an embedded node, in memory,", () => {
   it.effect("keeps the total balance across a restart, and leaves no plaintext in the log", () =>
     Effect.gen(function* () {
       const disk = new MemoryDisk()
@@ -103,7 +103,7 @@ describe("the embedded example, in memory", () => {
     })
   )
 
-  it.effect("keeps acknowledged transfers from every phase after a power loss", () =>
+  it.effect("keeps acknowledged transfers from every encryption phase after a power loss", () =>
     Effect.gen(function* () {
       const disk = new MemoryDisk()
       const bring = Effect.gen(function* () {
@@ -127,27 +127,30 @@ describe("the embedded example, in memory", () => {
     })
   )
 
-  it.effect("times a proposal out by the test clock, and applies its retry only once", () => {
-    const disk = new MemoryDisk()
-    return Effect.gen(function* () {
-      yield* Effect.andThen(open("ada", 100), open("carl", 0))
-      disk.logWriteMillis = 60_000
-      const stuck = yield* Effect.forkChild(Effect.flip(transfer("rent", 40)), {
-        startImmediately: true
-      })
-      yield* TestClock.adjust("9999 millis")
-      expect(stuck.pollUnsafe(), "it waits").toBeUndefined()
-      yield* TestClock.adjust("1 millis")
-      expect(yield* Fiber.join(stuck)).toMatchObject({
-        _tag: "ProposalTimedOut",
-        timeoutMillis: 10_000
-      })
-      disk.logWriteMillis = 0
-      yield* TestClock.adjust("60 seconds")
-      expect(yield* transfer("rent", 40), "what is left, as the first time").toBe(60)
-      expect(yield* balance("carl")).toBe(40)
-    }).pipe(Effect.provide(ledgerOn(disk)))
-  })
+  it.effect(
+    "times a transfer out on a stalled disk, and applies it only once if it is retried",
+    () => {
+      const disk = new MemoryDisk()
+      return Effect.gen(function* () {
+        yield* Effect.andThen(open("ada", 100), open("carl", 0))
+        disk.logWriteMillis = 60_000
+        const stuck = yield* Effect.forkChild(Effect.flip(transfer("rent", 40)), {
+          startImmediately: true
+        })
+        yield* TestClock.adjust("9999 millis")
+        expect(stuck.pollUnsafe(), "it waits").toBeUndefined()
+        yield* TestClock.adjust("1 millis")
+        expect(yield* Fiber.join(stuck)).toMatchObject({
+          _tag: "ProposalTimedOut",
+          timeoutMillis: 10_000
+        })
+        disk.logWriteMillis = 0
+        yield* TestClock.adjust("60 seconds")
+        expect(yield* transfer("rent", 40), "what is left, as the first time").toBe(60)
+        expect(yield* balance("carl")).toBe(40)
+      }).pipe(Effect.provide(ledgerOn(disk)))
+    }
+  )
 
   it.effect(
     "refuses invalid account operations with typed errors, and keeps the total balance",
@@ -175,8 +178,8 @@ describe("the embedded example, in memory", () => {
   )
 })
 
-describe("a key provider of the embedder's own", () => {
-  it.effect("is waited for while its service is away", () =>
+describe("an embedded node with a custom KEK provider", () => {
+  it.effect("delays its start while the provider retries an unreachable key service", () =>
     Effect.gen(function* () {
       const service = new KeyService({ failures: 1, latencyMillis: 200 })
       const built = yield* Effect.forkScoped(Layer.build(ledgerOn(new MemoryDisk(), service)), {
@@ -193,7 +196,7 @@ describe("a key provider of the embedder's own", () => {
     })
   )
 
-  it.effect("that gives up keeps the node from starting, with its reason", () =>
+  it.effect("fails to start with the provider's KekUnavailable if the provider gives up", () =>
     Effect.gen(function* () {
       const service = new KeyService({ failures: 3, latencyMillis: 200 })
       const disk = new MemoryDisk()
@@ -211,7 +214,7 @@ describe("a key provider of the embedder's own", () => {
   )
 })
 
-describe("the embedded example, on LMDB", () => {
+describe("the example of a bank ledger on an embedded node, on LMDB,", () => {
   it("keeps its balances when it runs twice on one directory", () => {
     const directory = mkdtempSync(join(tmpdir(), "sealog-embedded-"))
     onTestFinished(() => rmSync(directory, { recursive: true }))

@@ -71,26 +71,31 @@ const assertLedger = Effect.gen(function* () {
   expect(yield* read({ _tag: "Total" })).toEqual({ _tag: "Done", balance: 100 })
 })
 
-it.live("the schema-based ledger opens a directory of the hand-written ledger", () => {
-  const directory = mkdtempSync(join(tmpdir(), "sealog-ledger-"))
-  onTestFinished(() => rmSync(directory, { recursive: true }))
-  return Effect.gen(function* () {
-    yield* Effect.provide(byHand, onLmdb(directory, HandWrittenLedger.layer))
-    yield* Effect.provide(assertLedger, onLmdb(directory, LedgerMachine.layer))
-  })
-})
-
-it.effect("the schema-based ledger replays the hand-written ledger's log to the same state", () =>
-  Effect.gen(function* () {
-    const disk = new MemoryDisk()
-    yield* Effect.provide(byHand, inMemory(disk, HandWrittenLedger.layer))
-    disk.crash({ keptCommits: 0 })
-    expect(disk.tables.kv.range({}), "nothing is left of its state").toEqual([])
-    yield* Effect.provide(assertLedger, inMemory(disk, LedgerMachine.layer))
-  })
+it.live(
+  "the ledger example with schemas reads a data directory written by its version with hand-written codecs",
+  () => {
+    const directory = mkdtempSync(join(tmpdir(), "sealog-ledger-"))
+    onTestFinished(() => rmSync(directory, { recursive: true }))
+    return Effect.gen(function* () {
+      yield* Effect.provide(byHand, onLmdb(directory, HandWrittenLedger.layer))
+      yield* Effect.provide(assertLedger, onLmdb(directory, LedgerMachine.layer))
+    })
+  }
 )
 
-it.effect("the schema-based and the hand-written ledger write the same bytes", () =>
+it.effect(
+  "the ledger example with schemas rebuilds the same balances from a log written by its version with hand-written codecs",
+  () =>
+    Effect.gen(function* () {
+      const disk = new MemoryDisk()
+      yield* Effect.provide(byHand, inMemory(disk, HandWrittenLedger.layer))
+      disk.crash({ keptCommits: 0 })
+      expect(disk.tables.kv.range({}), "nothing is left of its state").toEqual([])
+      yield* Effect.provide(assertLedger, inMemory(disk, LedgerMachine.layer))
+    })
+)
+
+it.effect("the ledger example stores the same bytes with schemas as with hand-written codecs", () =>
   Effect.gen(function* () {
     const [one, other] = [new MemoryDisk(), new MemoryDisk()]
     yield* Effect.provide(byHand, inMemory(one, HandWrittenLedger.layer))

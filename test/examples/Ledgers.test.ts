@@ -29,7 +29,7 @@ it.live(
     })
 )
 
-it.live("ledgers lose nothing when the database fails over to its standby", (context) =>
+it.live("the ledgers example loses no entry when PostgreSQL fails over to its standby", (context) =>
   Effect.gen(function* () {
     if (Postgres.missing !== undefined) return context.skip(Postgres.missing)
     const result = yield* LedgersFailover.run({ count: 100, outageSeconds: 0 }, () => Effect.void)

@@ -70,8 +70,8 @@ const cutOverWatched = Effect.fnUntraced(function* (
   return { steps, done }
 })
 
-describe("a barrier that is watched during a cutover under writes", () => {
-  it.live("closes, drains and opens, and lets no write in between", () =>
+describe("a recording of the quiescence barrier during a cutover under writes", () => {
+  it.live("shows that the barrier closes, drains and opens, and admits no write while closed", () =>
     Effect.gen(function* () {
       const { done, steps } = yield* cutOverWatched(WatchedBarrier.layer)
       expect(done).toMatchObject({ success: { writeCount: 200, wasAlreadyActive: false } })
@@ -92,7 +92,7 @@ describe("a barrier that is watched during a cutover under writes", () => {
     ["a write was let in", ({ letIn }) => ({ letIn: (asked) => letIn(asked) || true })]
   ]
 
-  it.live.each(planted)("reveals a planted bug: %s", ([problem, bug]) =>
+  it.live.each(planted)("reveals a planted bug in the barrier: %s", ([problem, bug]) =>
     Effect.gen(function* () {
       const withBug = Layer.effect(
         QuiescenceBarrier,
@@ -106,7 +106,7 @@ describe("a barrier that is watched during a cutover under writes", () => {
   )
 })
 
-describe("a keystore of the program", () => {
+describe("a custom keystore that the embedding program supplies", () => {
   const barrier = QuiescenceBarrierLive.layer
   const read = Effect.gen(function* () {
     const result = yield* (yield* KvStore).get(Buffer.from("client-0/0"))

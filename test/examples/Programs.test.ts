@@ -17,7 +17,7 @@ const run = async (example: string, ...given: ReadonlyArray<string>) => {
 }
 
 /** These tests run at the same time, because the longest ones mostly wait. */
-describe.concurrent("an example", () => {
+describe.concurrent("in the example programs,", () => {
   it("a cluster of three processes keeps its total balance after its leader is killed", async () => {
     const ports = await Effect.runPromise(keptPorts(3))
     const lines = await run("cluster/main.ts", ...ports.map(String))
@@ -28,7 +28,7 @@ describe.concurrent("an example", () => {
     expect(done.at(-1)).toMatch(/ada has 1060, 2000 in all$/)
   })
 
-  it.effect("a cluster whose member cannot listen ends, and says so", () =>
+  it.effect("a cluster exits with code 1 and names the address if a member's port is in use", () =>
     Effect.gen(function* () {
       const busyPort = (yield* heldAddress).split(":")[1]!
       const ports = yield* keptPorts(2)
@@ -45,13 +45,13 @@ describe.concurrent("an example", () => {
     expect(visits).toBe('{"visits":400}, 0 refused')
   })
 
-  it("client programs sell each seat once, and list the sold seats", async () => {
+  it("four competing clients sell each of 30 seats only once, and the sold seats are listed", async () => {
     const [sold, listed] = await run("client/main.ts")
     expect(sold).toBe("30 seats sold by 4 agencies")
     expect(listed).toMatch(/^30 seats are taken, the first by (north|south|east|west)$/)
   })
 
-  it("a workflow repeats no step that was stored, whichever process is killed in it", async () => {
+  it("a workflow finishes all its steps although a process is killed during each step", async () => {
     const ports = await Effect.runPromise(keptPorts(6))
     const lines = await run("workflow/main.ts", ...ports.map(String))
     const killed = lines.flatMap((line) => / is killed in its (\w+),/.exec(line)?.[1] ?? [])

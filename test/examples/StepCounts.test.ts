@@ -2,7 +2,7 @@
 import { expect, it } from "vitest"
 import * as StepCounts from "../../examples/workflow/StepCounts.ts"
 
-it("the workflow example's report counts a step that finished three times before the next began", () => {
+it("the workflow example's report counts how often each step began and finished, including repeats", () => {
   const run = (step: string) => [`n1 begins ${step}`, `n1 has done ${step}`]
   const kill = (step: string) => [
     `n2 begins ${step}`,
