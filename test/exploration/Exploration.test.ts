@@ -22,8 +22,8 @@ function run(flags: Flags.Flags, changes: Partial<Exploration.Plan> = {}) {
   return { isRight, lines, text: lines.join("\n") }
 }
 
-describe("the exploration", () => {
-  it("visits every state of three nodes, two terms, one crash and one cutover", () => {
+describe("the exhaustive state-space search", () => {
+  it("visits every state of three nodes, two terms, one crash and one cutover, and finds no violation", () => {
     const { isRight, lines, text } = run({ terms: "2" })
     assert.isTrue(isRight, text)
     assert.include(text, "nodes 3, terms 2, crashes 1, cutovers 1")
@@ -47,12 +47,15 @@ describe("the exploration", () => {
     assert.match(lines.at(-1)!, /violations 1$/)
   })
 
-  it.each([{ statesMax: 100 }, { secondsMax: 0 }])("fails at the limit %o", (limit) => {
-    const { isRight, text } = run({ terms: "2" }, { limits: { ...limits, ...limit } })
-    assert.isFalse(isRight)
-    assert.include(text, "FAIL stopped at the limit")
-    assert.notInclude(text, "exhausted")
-  })
+  it.each([{ statesMax: 100 }, { secondsMax: 0 }])(
+    "fails if it stops early at the limit %o",
+    (limit) => {
+      const { isRight, text } = run({ terms: "2" }, { limits: { ...limits, ...limit } })
+      assert.isFalse(isRight)
+      assert.include(text, "FAIL stopped at the limit")
+      assert.notInclude(text, "exhausted")
+    }
+  )
 
   it("fails if it never reaches a required situation, such as a truncated cutover marker, that is possible within its search limits", () => {
     const lines: Array<string> = []
@@ -62,13 +65,13 @@ describe("the exploration", () => {
     assert.include(lines, "FAIL no transition shows the witness: marker truncated")
   })
 
-  it("reports a node that throws as a violation", () => {
+  it("reports an exception in a node as an invariant violation", () => {
     const setsFlag = () => assert.fail("planted")
     const { end } = Exploration.search(tiny, limits, { ...bugs.noGuard!, hooks: { setsFlag } })
     assert.deepInclude(end, { _tag: "Violation", invariant: "exception" })
   })
 
-  it("counts a planted bug only if it breaks the invariant that it names", () => {
+  it("counts a planted bug as found only if it violates the invariant that it is expected to violate", () => {
     const names = [
       "noDrain",
       "sealsEveryWrite",
@@ -92,7 +95,7 @@ describe("the exploration", () => {
     )
   })
 
-  it("skips only mirrored states when it uses the symmetry of nodes 2 and 3", () => {
+  it("misses no state, except mirror images, when it treats nodes 2 and 3 as interchangeable", () => {
     const viewsOf = (usesSymmetry: boolean, orders: ReadonlyArray<ReadonlyArray<number>>) => {
       const moves = Moves.within(Bounds.least, { usesSymmetry })
       const search = new Search(new NodeStates(plant(Bounds.least)), moves)
@@ -114,15 +117,15 @@ describe("the exploration", () => {
   })
 
   it.each([{ terms: "0" }, { writes: "8" }, { crashes: "one" }, { bug: "toString" }])(
-    "refuses the flag %o",
+    "refuses an invalid command-line flag: %o",
     (flags) => {
       assert.throws(() => Flags.planOf(flags), /must be/)
     }
   )
 })
 
-describe("the visited states", () => {
-  it("distinguish rows that differ in any position, also after the table has grown", () => {
+describe("the hash set of visited states", () => {
+  it("distinguishes states that differ in any one field, also after the set has grown", () => {
     const visited = new VisitedStates()
     const rows = Array.from({ length: 1_000 * rowLength }, (_, count) =>
       new Int32Array(rowLength).with(count % rowLength, 1 + Math.floor(count / rowLength))

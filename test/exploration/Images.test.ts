@@ -27,7 +27,7 @@ class Cell {
   }
 }
 
-describe("an image of an object graph", () => {
+describe("the state-space search's serializer of object graphs", () => {
   const samples = () => {
     const cell = new Cell(1)
     return [
@@ -39,7 +39,7 @@ describe("an image of an object graph", () => {
     ]
   }
 
-  it("is equal only for equal graphs, and restores them", () => {
+  it("gives equal output only for equal graphs, and restores each graph from its output", () => {
     const images = new Images([])
     const save = (value: unknown) => images.save(value)
     const saved = samples().map(save)
@@ -51,7 +51,7 @@ describe("an image of an object graph", () => {
     )
   })
 
-  it("binds a restored callback to the restored object", () => {
+  it("binds a restored callback to the restored object instead of the original", () => {
     const images = new Images([])
     const cell = new Cell(undefined)
     cell.value = Callback.to(cell, "add", [1])
@@ -75,7 +75,7 @@ describe("an image of an object graph", () => {
     ["a private field", new Private()],
     ["a symbol key", { [Symbol("key")]: 1 }],
     ["a weak map", new WeakMap()]
-  ])("refuses %s", (_, value) => {
+  ])("throws on a value with hidden state: %s", (_, value) => {
     assert.throws(() => new Images([]).save({ value }), /no closure|hides no state/)
   })
 })
@@ -172,8 +172,8 @@ const constantsText = () =>
     return typeof value === "bigint" ? String(value) : value
   })
 
-describe("nodes with equal fingerprints", () => {
-  it("reach equal next states however they were reached themselves, and modify no shared constant", () => {
+describe("a node that the state-space search restores from its serialized state", () => {
+  it("handles every input like a node that was never serialized, and modifies no shared constant", () => {
     const constantsBefore = constantsText()
     const states = new ShadowedStates(plant(wide))
     assert.includeMembers(
@@ -184,7 +184,7 @@ describe("nodes with equal fingerprints", () => {
     assert.strictEqual(constantsText(), constantsBefore)
   })
 
-  it("fail the comparison with a live node if their behaviour depends on state that the fingerprint omits", () => {
+  it("is reported as different from a node that was never serialized if it depends on state that serialization omits", () => {
     const seen = new WeakSet<object>()
     const setsFlag = (node: object) => {
       const wasSeen = seen.has(node)
