@@ -28,19 +28,19 @@ const domain = readdirSync(join(root, "domain"), { recursive: true, encoding: "u
 const decoderModules = domain.filter(({ text }) => isDecoder(text)).map(({ name }) => name)
 const listedModules = new Set(DecoderList.decoders.flatMap(({ modules }) => modules))
 
-describe("the list of decoders", () => {
-  it("has every module of the domain that decodes", () => {
+describe("the list of decoders to fuzz", () => {
+  it("includes or explicitly exempts every module of src/domain that decodes input", () => {
     const isKnown = (name: string) => listedModules.has(name) || name in DecoderList.others
     expect(decoderModules.filter((name) => !isKnown(name))).toEqual([])
   })
 
-  it("names no module that is not there, or that decodes nothing", () => {
+  it("names only modules of src/domain that exist and contain a decoder", () => {
     const names = [...listedModules, ...Object.keys(DecoderList.others)]
     const exists = (name: string) => !name.startsWith("domain/") || decoderModules.includes(name)
     expect(names.filter((name) => !exists(name))).toEqual([])
   })
 
-  it("has each name once", () => {
+  it("has no two decoders with the same name", () => {
     const names = DecoderList.decoders.map(({ name }) => name)
     expect(new Set(names).size).toBe(names.length)
   })
@@ -53,7 +53,7 @@ describe("the list of decoders", () => {
     "export function open(\n  options: OpenOptions,\n  sealed: Uint8Array\n): Thing {",
     "export function read(reader: ByteReader): Thing {",
     'const reader = new ByteReader("thing", bytes)'
-  ])("would find a new decoder: %s", (text) => {
+  ])("is checked by a source scan that recognizes this code as a decoder: %s", (text) => {
     expect(isDecoder(text)).toBe(true)
   })
 })

@@ -7,10 +7,10 @@ import * as Supervisor from "./Supervisor.ts"
 
 const inputs = 1_000
 
-describe("every decoder", () => {
+describe("under fuzzing,", () => {
   // Runs in this process, to save starting one per decoder. The test's time-out catches a hang.
   it.each(DecoderList.decoders.map((decoder) => [decoder.name, decoder] as const))(
-    "%s returns a value or a typed error for every input",
+    "the decoder %s returns a value or a typed error for every input",
     (_, decoder) => {
       const outcome = Campaign.run(decoder, { seed: 1, inputs })
       expect(outcome.findings).toEqual([])
@@ -20,7 +20,7 @@ describe("every decoder", () => {
   )
 })
 
-describe("a run", () => {
+describe("a run of the fuzzer", () => {
   const decoder = DecoderList.decoders[0]!
   const inputsOf = (options: { readonly seed: number; readonly inputs: number }) => {
     const hexInputs: Array<string> = []
@@ -52,7 +52,7 @@ describe("the fuzzer", () => {
     ["two-spellings", "untyped", /non-canonical encoding/],
     ["undeclared", "untyped", /refuses with RangeError/],
     ["in-pieces", "untyped", /two verdicts/]
-  ])("finds the planted bug: %s", async (planted, kind, description) => {
+  ])("finds the bug in a deliberately faulty decoder: %s", async (planted, kind, description) => {
     const { findings } = await Supervisor.run(planted, optionsOf(planted))
     const match = findings.find((finding) => finding.kind === kind)
     expect(match?.says).toMatch(description)
@@ -64,11 +64,14 @@ describe("the fuzzer", () => {
     // `hangs` needs a step of 0 and a nonzero count. `dies` needs more bytes than the seed has.
     ["hangs", /^00.{6}(?!00)../],
     ["dies", /^(?=.*[1-9a-f]).{20,}$/]
-  ])("reports the input on which its child process gave no result: %s", async (planted, bytes) => {
-    const { findings } = await Supervisor.run(planted, optionsOf(planted))
-    expect(findings.length).toBeGreaterThan(0)
-    for (const { hex } of findings) expect(hex).toMatch(bytes)
-  })
+  ])(
+    "reports the input bytes on which a decoder hangs or kills its process: %s",
+    async (planted, bytes) => {
+      const { findings } = await Supervisor.run(planted, optionsOf(planted))
+      expect(findings.length).toBeGreaterThan(0)
+      for (const { hex } of findings) expect(hex).toMatch(bytes)
+    }
+  )
 
   it("reports no finding for a correct decoder", async () => {
     const outcome = await Supervisor.run("right", options)

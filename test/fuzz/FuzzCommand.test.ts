@@ -11,14 +11,14 @@ const run = (...args: ReadonlyArray<string>) => {
 }
 const emptySummary = "inputs 0, decoders 0, crashes 0, hangs 0, untyped 0"
 
-it("the fuzz command exits with 0 if it has no finding", () => {
+it("the fuzz command exits with 0 if it finds no bug", () => {
   const { lines, status } = run("--decoder", "endpoint", "--inputs", "50")
   expect(lines[0]).toMatch(/^endpoint: 50 inputs, \d+ accepted, \d+ verdicts$/)
   expect(lines.slice(1)).toEqual(["inputs 50, decoders 1, crashes 0, hangs 0, untyped 0"])
   expect(status).toBe(0)
 })
 
-it("the fuzz command exits with 1 on a finding, and prints a command that reproduces it", () => {
+it("the fuzz command exits with 1 if it finds a bug, and prints a command that reproduces it", () => {
   const { lines, status } = run("--decoder", "throws", "--inputs", "200", "--seed", "3")
   // The run stops after a number of findings, and counts the inputs up to that point.
   const [, inputs] = /^throws: (\d+) inputs, /.exec(lines[0]!)!
@@ -36,9 +36,12 @@ it("the fuzz command exits with 1 on a finding, and prints a command that reprod
 it.each([
   ["--decoder", "nobody", /^--decoder must be one of .*endpoint/],
   ["--inputs", "0", /^--inputs must be at least 1$/]
-] as const)("the fuzz command refuses %s %s with one sentence", (option, value, sentence) => {
-  const { lines, status } = run(option, value)
-  expect(lines[0]).toMatch(sentence)
-  expect(lines.slice(1)).toEqual([emptySummary])
-  expect(status).toBe(1)
-})
+] as const)(
+  "the fuzz command refuses the invalid option %s %s with a one-line error",
+  (option, value, sentence) => {
+    const { lines, status } = run(option, value)
+    expect(lines[0]).toMatch(sentence)
+    expect(lines.slice(1)).toEqual([emptySummary])
+    expect(status).toBe(1)
+  }
+)
