@@ -8,17 +8,19 @@ import * as Report from "./Report.ts"
 const rounds = Plan.courses.length
 const seed = "1"
 
-describe("kill rounds", () => {
-  it.live("lose nothing, and leave no acknowledged key or value of phase 2 in plaintext", () =>
-    Effect.gen(function* () {
-      const report = yield* KillRounds.run({ rounds, seed, say: () => Effect.void })
-      const replay = `npm run -s kill-rounds -- --rounds ${rounds} --seed ${seed}`
-      assert.deepStrictEqual(Report.shortcomings(report), [], replay)
-      assert.strictEqual(report.rounds, rounds)
-    })
+describe("rounds of killing a node with SIGKILL under writes", () => {
+  it.live(
+    "lose no acknowledged write, and leave no key or value written after the cutover in plaintext",
+    () =>
+      Effect.gen(function* () {
+        const report = yield* KillRounds.run({ rounds, seed, say: () => Effect.void })
+        const replay = `npm run -s kill-rounds -- --rounds ${rounds} --seed ${seed}`
+        assert.deepStrictEqual(Report.shortcomings(report), [], replay)
+        assert.strictEqual(report.rounds, rounds)
+      })
   )
 
-  it("have the same plan for the same seed, with every kind of round for each data directory", async () => {
+  it("are planned identically for the same seed, and each data directory goes through every kind of round", async () => {
     const planOf = (planSeed: string) =>
       Effect.runPromise(Plan.make({ rounds: 50, seed: planSeed }))
     const lives = await planOf("a")

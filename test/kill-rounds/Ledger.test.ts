@@ -8,7 +8,7 @@ const acknowledging = (...values: ReadonlyArray<string | undefined>) => {
   return ledger
 }
 
-describe("the ledger of the kill rounds", () => {
+describe("the checker of values that are read back after a node is killed", () => {
   it("judges the acknowledged value as right, an earlier or missing value as lost, and others as wrong", () => {
     const verdictOn = (value: string | undefined) => acknowledging("a", "b").judge("k", value)
     expect([verdictOn("b"), verdictOn("a"), verdictOn(undefined), verdictOn("c")]).toEqual([
@@ -19,7 +19,7 @@ describe("the ledger of the kill rounds", () => {
     ])
   })
 
-  it("judges a deleted key that reappears as lost, or as wrong if it never had that value", () => {
+  it("judges a delete as lost if the key's old value reappears, and any other value as wrong", () => {
     const verdictOn = (value: string | undefined) => acknowledging("a", undefined).judge("k", value)
     expect([verdictOn(undefined), verdictOn("a"), verdictOn("b")]).toEqual([
       "right",
@@ -57,7 +57,7 @@ describe("the ledger of the kill rounds", () => {
     expect([notApplied.openFoundOld, applied.openFoundNew]).toEqual([1, 1])
   })
 
-  it("a first write without an answer leaves the key missing or written", () => {
+  it("accepts only a missing key or the new value if the key's first write was unanswered", () => {
     const withOpenWrite = () => {
       const ledger = new Ledger()
       ledger.leaveOpen("k", "a")
@@ -70,7 +70,7 @@ describe("the ledger of the kill rounds", () => {
     expect(withOpenWrite().judge("k", "b")).toBe("wrong")
   })
 
-  it("a refused write may never be read", () => {
+  it("judges a value as wrong if the key's only write was refused", () => {
     const ledger = new Ledger()
     ledger.refuse("k")
     expect(ledger.keys).toEqual(["k"])
