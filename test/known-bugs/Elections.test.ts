@@ -68,7 +68,7 @@ it("a voter that missed several terms helps to elect a leader", () => {
 })
 
 // https://github.com/hashicorp/raft/pull/605
-it("a leader that stepped down can win again with its only follower", () => {
+it("a leader that stepped down is elected again if it reaches only one follower, which still regards it as the leader", () => {
   const group = Group.led(3)
   group.isCut = () => true
   group.write(1, "only in this log")
@@ -93,7 +93,7 @@ it("granted pre-votes do not postpone the voter's own campaign", () => {
 })
 
 // https://github.com/specula-org/specula-case-studies/blob/2ea07e1/systems/dotnext/overview.md
-it("refused candidates do not postpone the voter's own campaign", () => {
+it("refusing votes and pre-votes does not postpone the voter's own campaign", () => {
   const node = new Node({ ...asInNode, stored: entriesFrom(1, 1), hardState: { term: term(2) } })
   for (let ticks = 0; ticks < 10; ticks++) {
     expect(node.receive(vote(2, 2))).toMatchObject([{ granted: false }])
@@ -136,7 +136,7 @@ it("a pre-vote changes neither the term nor the vote of the voter", () => {
 // https://github.com/specula-org/specula-case-studies/blob/2ea07e1/systems/async-raft/overview.md
 // https://github.com/specula-org/specula-case-studies/blob/2ea07e1/systems/dotnext/overview.md
 // https://github.com/specula-org/specula-case-studies/blob/2ea07e1/systems/goraft/overview.md
-it("a shorter log with a later last term gets the vote", () => {
+it("a candidate with a shorter log gets the vote if its last entry has a later term", () => {
   const node = new Node({ stored: entriesFrom(1, 1, 1, 1), hardState: { term: term(2) } })
   expect(node.receive(vote(2, 3, at(2, 2)))).toMatchObject([{ granted: true }])
 })

@@ -18,7 +18,7 @@ function hideCommit(group: Group, index: number): void {
 
 // https://github.com/etcd-io/etcd/issues/7280
 // https://github.com/etcd-io/raft/issues/234
-it("a member does not campaign before it has applied a committed change", () => {
+it("a member does not campaign before it has applied a committed membership change", () => {
   const group = Group.led(3)
   group.change(1, [["addVoter", 4]])
   const node = group.restart(2)
@@ -77,7 +77,7 @@ it("a membership change that a new leader overwrites has no effect, and blocks n
 })
 
 // https://github.com/specula-org/specula-case-studies/blob/2ea07e1/systems/braft/overview.md
-it("a removal does not commit earlier entries with the smaller quorum", () => {
+it("an uncommitted removal of a voter does not shrink the quorum for earlier entries", () => {
   const group = Group.led(4)
   group.partition(1, 2)
   group.write(1, "a")
@@ -117,7 +117,7 @@ it("a leader stops sending to a member that was removed while unreachable", () =
 
 // https://github.com/etcd-io/raft/commit/72d62a1
 // https://github.com/specula-org/specula-case-studies/blob/2be08a1/systems/tikv/overview.md
-it("a leader that removes itself makes way for a new leader", () => {
+it("the remaining members elect a new leader after the leader removes itself", () => {
   const group = Group.led(3)
   group.change(1, [["remove", 1]])
   group.tick(electionTicksMax)
@@ -134,7 +134,7 @@ it("the last voter cannot be removed", () => {
 
 // https://github.com/etcd-io/raft/commit/816fc51
 // https://github.com/specula-org/specula-case-studies/blob/2be08a1/systems/etcd/overview.md
-it("a removed member ignores a late request to take over", () => {
+it("a removed member ignores a late TimeoutNow of a leadership transfer", () => {
   const group = Group.led(3)
   group.isCut = ({ _tag }) => _tag === "TimeoutNow"
   group.node(1).raft.transferLeadership(member(3))
@@ -162,7 +162,7 @@ it("a new leader leaves the joint configuration that its predecessor entered", (
 
 // https://github.com/etcd-io/raft/commit/bd3c759
 // https://github.com/etcd-io/etcd/pull/14538
-it("a leader proposes once to leave a joint configuration, and sends that entry at once", () => {
+it("a leader proposes only one entry to leave a joint configuration, and replicates it without waiting for a tick", () => {
   const group = Group.led(3, { committedBytesPerReadyMax: 1 })
   const leader = group.node(1)
   proposeChange(leader, [["addLearner", 4]], "implicit")
@@ -173,7 +173,7 @@ it("a leader proposes once to leave a joint configuration, and sends that entry 
 })
 
 // https://github.com/etcd-io/raft/blob/cdfbeed/raft.go
-it("an idle group leaves a joint configuration after a failed transfer", () => {
+it("an idle group leaves a joint configuration after a failed leadership transfer", () => {
   const group = Group.led(3)
   group.partition(3)
   proposeChange(group.node(1), [["addLearner", 4]], "implicit")
@@ -185,7 +185,7 @@ it("an idle group leaves a joint configuration after a failed transfer", () => {
 })
 
 // https://github.com/hashicorp/raft/issues/696
-it("a leader that was deposed during a transfer accepts writes when it leads again", () => {
+it("a leader that was deposed during a leadership transfer accepts writes when it leads again", () => {
   const group = Group.led(3)
   group.partition(3)
   group.write(1, "a")
@@ -202,7 +202,7 @@ it("a leader that was deposed during a transfer accepts writes when it leads aga
 
 // https://github.com/specula-org/specula-case-studies/blob/2ea07e1/systems/ra/overview.md
 // https://github.com/databendlabs/openraft/issues/2088
-it("a write during a transfer is refused, and accepted once the transfer has failed", () => {
+it("a leader refuses writes during a leadership transfer, and accepts them once the transfer has failed", () => {
   const group = Group.led(3)
   group.partition(3)
   group.node(1).raft.transferLeadership(member(3))

@@ -148,7 +148,7 @@ it.effect("a sole voter acknowledges a write only after it is durable", () => {
 })
 
 // https://github.com/etcd-io/etcd/issues/13766
-it.effect("a crash between any two state commits skips no entry", () =>
+it.effect("a follower that crashes between two commits of its state store skips no entry", () =>
   Effect.gen(function* () {
     const { cluster, followers, leader } = yield* elected()
     const [name] = followers
@@ -174,7 +174,7 @@ it.effect("a crash between any two state commits skips no entry", () =>
 
 // https://github.com/specula-org/specula-case-studies/blob/2ea07e1/systems/sofa-jraft/overview.md
 // https://github.com/specula-org/specula-case-studies/blob/2ea07e1/systems/hashicorp-raft/overview.md
-it.effect("a conflicting end of the log is replaced in one commit", () =>
+it.effect("conflicting log entries are removed and replaced in one disk transaction", () =>
   Effect.gen(function* () {
     const { cluster, leader } = yield* elected()
     isolate(cluster, leader)
@@ -193,7 +193,7 @@ it.effect("a conflicting end of the log is replaced in one commit", () =>
 )
 
 // https://github.com/specula-org/specula-case-studies/blob/0545df7/hashicorp-raft/analysis-report.md
-it.effect("a write that loses its quorum gets an answer", () =>
+it.effect("a write on an isolated leader fails with ProposalTimedOut instead of hanging", () =>
   Effect.gen(function* () {
     const { cluster, leader } = yield* elected()
     isolate(cluster, leader)

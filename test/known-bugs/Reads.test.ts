@@ -81,7 +81,7 @@ it("a leader that has removed itself confirms no read", () => {
 })
 
 // https://github.com/specula-org/specula-case-studies/blob/2ea07e1/systems/scylla/overview.md
-it("a voter that is being demoted still confirms reads", () => {
+it("a voter that is being demoted to a learner still counts towards the quorum for reads", () => {
   const group = Group.led(4, { voters: [1, 2, 3], learners: [4] })
   group.change(
     1,

@@ -112,7 +112,7 @@ it("lost appends do not use up a leader's limit on unacknowledged bytes", () => 
 })
 
 // https://github.com/etcd-io/raft/commit/a370b6f
-it("applied writes free the whole quota for uncommitted data", () => {
+it("once writes are applied, none of their bytes count towards the leader's limit on uncommitted bytes", () => {
   const group = Group.led(3, { uncommittedBytesMax: 8 })
   for (let count = 0; count < 20; count++) group.write(1, "1234")
   // A write above the quota is accepted only if the leader counts no uncommitted byte.
@@ -133,7 +133,7 @@ it("a restarted member applies every committed entry even if Raft returns them o
 })
 
 // https://github.com/etcd-io/raft/commit/76f1249
-it("a throttled follower gets a snapshot when its next entry is compacted", () => {
+it("a follower at its limit of unacknowledged appends gets a snapshot when its next entry is compacted", () => {
   const group = Group.led(3, { inflightMessagesMax: 1 })
   group.partition(3)
   group.write(1, "a", "b", "c")
@@ -147,7 +147,7 @@ it("a throttled follower gets a snapshot when its next entry is compacted", () =
 })
 
 // https://github.com/etcd-io/raft/commit/0c22de0
-it("a follower answers a late append for entries that it has compacted", () => {
+it("a follower acknowledges a late append for entries that it has compacted", () => {
   const group = Group.led(3)
   group.partition(2)
   group.write(1, "a")
@@ -168,7 +168,7 @@ it("a member that needs a snapshot does not stop the heartbeats to the others", 
 })
 
 // https://github.com/hashicorp/raft/issues/697
-it("one snapshot replaces a diverged log, and appends follow it", () => {
+it("a follower with a diverged log needs only one snapshot, and then accepts appends again", () => {
   const group = Group.led(3)
   group.partition(1)
   group.write(1, "lost 1", "lost 2", "lost 3")
@@ -185,7 +185,7 @@ it("one snapshot replaces a diverged log, and appends follow it", () => {
 
 // https://github.com/specula-org/specula-case-studies/blob/2ea07e1/systems/async-raft/overview.md
 // https://github.com/specula-org/specula-case-studies/blob/2ea07e1/systems/raft-java/overview.md
-it("a snapshot sets the commit index, the applied index and the configuration", () => {
+it("installing a snapshot sets a follower's commit index, applied index and membership", () => {
   const group = Group.led(3)
   group.partition(3)
   group.change(1, [["addLearner", 4]])
@@ -202,7 +202,7 @@ it("a snapshot sets the commit index, the applied index and the configuration", 
 
 // https://github.com/etcd-io/raft/commit/e515a67
 // https://github.com/specula-org/specula-case-studies/blob/2be08a1/systems/etcd/overview.md
-it("an outgoing voter accepts a snapshot, and keeps both halves of its configuration", () => {
+it("a voter that is being removed installs a snapshot, and keeps both voter sets of the joint configuration", () => {
   const group = Group.led(3)
   group.partition(3)
   group.change(1, [["remove", 3]], "explicit")
