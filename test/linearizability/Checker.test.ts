@@ -5,13 +5,13 @@ import { examples } from "./Examples.ts"
 import type { Operation } from "./History.ts"
 import * as RegisterModel from "./RegisterModel.ts"
 
-describe("the checker gives the expected verdict for the example", () => {
-  it.each(examples)("$name", ({ check, isLinearizable }) => {
+describe("the linearizability checker gives the expected verdict", () => {
+  it.each(examples)("for the example history $name", ({ check, isLinearizable }) => {
     expect(check()).toBe(isLinearizable ? "Linearizable" : "Violation")
   })
 })
 
-describe("the checker's work limit", () => {
+describe("the linearizability checker's limit on search steps", () => {
   const operation = (
     client: number,
     at: number
@@ -36,7 +36,7 @@ describe("the checker's work limit", () => {
     expect(Checker.check({ model, operations })._tag).toBe("Violation")
   })
 
-  it("applies to all keys together", () => {
+  it("counts the steps for all keys together, not for each key", () => {
     const keyOf = (input: RegisterModel.Input) =>
       input._tag === "Write" ? String(input.value) : ""
     const verdict = Checker.check({ model, operations: writes, keyOf, workMax: 6 })
@@ -47,18 +47,18 @@ describe("the checker's work limit", () => {
     })
   })
 
-  it("does not hide a violation on another key", () => {
+  it("does not hide a violation on one key if the search on another key would exceed it", () => {
     const keyOf = (input: RegisterModel.Input) => (input._tag === "Read" ? "a" : "b")
     const operations = [read(1), ...writes]
     expect(Checker.check({ model, operations, keyOf, workMax: 3 })._tag).toBe("Violation")
   })
 })
 
-describe("the report of a violation", () => {
+describe("the report of a linearizability violation", () => {
   const explanationOf = (name: string) =>
     examples.find((example) => example.name === name)?.explain()
 
-  it("names the unexplained answer, the concurrent calls, the possible states and an example order", () => {
+  it("names the result that no order of calls explains, the concurrent calls, the possible states and an example order", () => {
     expect(explanationOf("an unknown write takes effect once")).toBe(
       [
         "no order explains the answer of",
@@ -75,13 +75,13 @@ describe("the report of a violation", () => {
     )
   })
 
-  it("names the key with the shortest failing prefix if there are several keys", () => {
+  it("names the affected key if the history has several keys", () => {
     expect(explanationOf("a wrong read of one of two keys")).toContain('key "l": no order explains')
   })
 })
 
-describe("a history in which an answer precedes its call", () => {
-  it("is refused", () => {
+describe("the linearizability checker", () => {
+  it("throws on a history in which a call returns before it is invoked", () => {
     const operations: ReadonlyArray<Operation<RegisterModel.Input, RegisterModel.Output>> = [
       {
         client: 1,

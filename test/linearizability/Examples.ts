@@ -75,9 +75,9 @@ const deleted = (deleted: boolean, revision?: number) =>
 const notFound = { _tag: "NotFound" } as const
 
 export const examples: ReadonlyArray<Example> = [
-  register("right", "nothing happened"),
+  register("right", "no calls at all"),
   register("right", "a register begins without a value", [1, 2, read, saw(undefined)]),
-  register("wrong", "a value that nobody wrote", [1, 2, read, saw(1)]),
+  register("wrong", "a read of a value never written", [1, 2, read, saw(1)]),
   register("wrong", "a stale read", [1, 2, write(1), written], [3, 4, read, saw(undefined)]),
   register(
     "right",

@@ -19,7 +19,7 @@ const run = (files: Record<string, string>, ...more: ReadonlyArray<string>) => {
   return { status, lines: stdout.trimEnd().split("\n") }
 }
 
-it("the histories command succeeds if all verdicts are right, and explains violations if asked", () => {
+it("`npm run histories` succeeds if every history gets its expected linearizability verdict, and explains violations with --explain", () => {
   const { lines, status } = run({ "a-ok.log": read("nil"), "b-bad.log": read("1") }, "--explain")
   expect(lines).toContain("b-bad.log: no order explains the answer of")
   expect(lines.at(-1)).toBe("2 right, 0 wrong, 0 undecided")
@@ -28,7 +28,7 @@ it("the histories command succeeds if all verdicts are right, and explains viola
 
 it.each([
   [
-    "a wrong verdict",
+    "a history with an unexpected verdict",
     { "a-ok.log": read("nil"), "b-ok.log": read("1") },
     "1 right, 1 wrong, 0 undecided"
   ],
@@ -38,14 +38,17 @@ it.each([
     "1 right, 0 wrong, 0 undecided"
   ],
   [
-    "a broken table",
+    "an invalid verdicts.json",
     { "a-ok.log": read("nil"), "verdicts.json": "?" },
     "0 right, 0 wrong, 0 undecided"
   ],
   ["no history", {}, "0 right, 0 wrong, 0 undecided"]
-])("the histories command fails with %s", (_name, files, lastLine) => {
-  const { lines, status } = run(files as unknown as Record<string, string>)
-  expect(lines.at(-1)).toBe(lastLine)
-  expect(lines.length).toBeGreaterThan(1)
-  expect(status).toBe(1)
-})
+])(
+  "`npm run histories` exits with 1 if the folder that it checks has %s",
+  (_name, files, lastLine) => {
+    const { lines, status } = run(files as unknown as Record<string, string>)
+    expect(lines.at(-1)).toBe(lastLine)
+    expect(lines.length).toBeGreaterThan(1)
+    expect(status).toBe(1)
+  }
+)

@@ -20,8 +20,8 @@ const rightLines = `{:process 0, :type :invoke, :f :put, :key "k", :value "v"}
 {:process 0, :type :ok, :f :get, :key "k", :value "v"}
 `
 
-describe("a Jepsen log", () => {
-  it("is read event by event", () => {
+describe("the parser of Jepsen logs", () => {
+  it("pairs each invocation with its result, and drops a read that timed out", () => {
     const text = log(
       "0\t:invoke\t:read\tnil",
       "1\t:invoke\t:cas\t[1 2]",
@@ -63,21 +63,24 @@ describe("a Jepsen log", () => {
   })
 
   it.each([
-    ["no event", "INFO  jepsen.core - starting\n"],
+    ["a line that is not an event", "INFO  jepsen.core - starting\n"],
     ["an unknown operation", log("0\t:invoke\t:swap\t1")],
-    ["an unknown type", log("0\t:invoke\t:read\tnil", "0\t:maybe\t:read\tnil")],
-    ["no number", log("0\t:invoke\t:write\tone")],
+    ["an unknown event type", log("0\t:invoke\t:read\tnil", "0\t:maybe\t:read\tnil")],
+    ["a value that is not a number", log("0\t:invoke\t:write\tone")],
     ["an answer without a call", log("0\t:ok\t:read\tnil")],
     ["an answer to another operation", log("0\t:invoke\t:read\tnil", "0\t:ok\t:write\t1")],
-    ["an answer of another value", log("0\t:invoke\t:write\t1", "0\t:ok\t:write\t2")],
-    ["two calls at once", log("0\t:invoke\t:read\tnil", "0\t:invoke\t:read\tnil")]
-  ])("with %s is refused, naming the line", (_name, text) => {
+    [
+      "a write that returns a different value than it sent",
+      log("0\t:invoke\t:write\t1", "0\t:ok\t:write\t2")
+    ],
+    ["two concurrent calls of one process", log("0\t:invoke\t:read\tnil", "0\t:invoke\t:read\tnil")]
+  ])("throws with the line number on malformed input: %s", (_name, text) => {
     expect(() => JepsenLog.parse(text)).toThrow(/^line \d+ /)
   })
 })
 
-describe("a history of event lines", () => {
-  it("is read event by event", () => {
+describe("the parser of histories in porcupine's format", () => {
+  it("pairs each invocation with its result", () => {
     expect(EventLines.parse(rightLines)).toEqual([
       {
         client: "0",
@@ -99,23 +102,23 @@ describe("a history of event lines", () => {
     expect(EventLines.parse(text)[0]?.input).toMatchObject({ value: 'a "b" \\ c' })
   })
 
-  it("keeps a call with an unknown outcome open, and drops a failed call", () => {
+  it("keeps a call with an unknown outcome as never returned, and drops a failed call", () => {
     const text = rightLines.replace(":type :ok, :f :put", ":type :info, :f :put")
     expect(EventLines.parse(text)[0]?.returned).toBeUndefined()
     expect(EventLines.parse(text.replace(":type :info", ":type :fail"))).toHaveLength(1)
   })
 
   it.each([
-    ["no event", "{:process 0}\n"],
-    ["a get that asks for a value", rightLines.replace(":value nil", ':value "v"')],
+    ["a line that is not an event", "{:process 0}\n"],
+    ["a get that is invoked with a value", rightLines.replace(":value nil", ':value "v"')],
     [
-      "an answer of another key",
+      "a result for a different key than the call's",
       rightLines.replace('get, :key "k", :value "v"', 'get, :key "l", :value "v"')
     ],
     ["an answer without a value", rightLines.replace(/"v"\}\n$/, "nil}\n")],
-    ["an answer of another value", rightLines.replace('"v"', '"w"')],
+    ["a write that returns a different value than it sent", rightLines.replace('"v"', '"w"')],
     ["a malformed string", rightLines.replaceAll('"v"', '"\\q"')]
-  ])("with %s is refused, naming the line", (_name, text) => {
+  ])("throws with the line number on malformed input: %s", (_name, text) => {
     expect(() => EventLines.parse(text)).toThrow(/^line \d+ /)
   })
 })
@@ -131,8 +134,8 @@ const folderOf = (files: Record<string, string>): string => {
   return folder
 }
 
-describe("a folder of histories", () => {
-  it("takes the expected verdicts from file names and verdicts.json, for either format", () => {
+describe("the linearizability check of a folder of history files", () => {
+  it("takes the expected verdicts from file names and verdicts.json, for Jepsen and porcupine files", () => {
     const folder = folderOf({
       "README.md": "what this is",
       "a/one-ok.txt": rightLines,
@@ -154,34 +157,34 @@ describe("a folder of histories", () => {
   })
 
   it.each([
-    ["a file of no known kind", { "x-ok.txt": "once upon a time" }, /known history format/],
+    ["a file in an unknown format", { "x-ok.txt": "once upon a time" }, /known history format/],
     ["an empty file", { "x-ok.txt": "" }, /known history format/],
-    ["a file that breaks off", { "x-ok.txt": rightLog.slice(0, -20) }, /^line 4 /],
+    ["a truncated file", { "x-ok.txt": rightLog.slice(0, -20) }, /^line 4 /],
     ["a file without an expected verdict", { "x.txt": rightLines }, /no expected verdict/],
     ["a verdict for a missing file", { "verdicts.json": '{"x.log": true}' }, /ENOENT/]
-  ])("with %s reports that file as unreadable", (_name, files, why) => {
+  ])("reports a history as unreadable: %s", (_name, files, why) => {
     const folder = folderOf(files as unknown as Record<string, string>)
     const findings = HistoryFiles.filesOf(folder).map((name) => HistoryFiles.judge(folder, name))
     expect(findings).toEqual([{ _tag: "Unreadable", why: expect.stringMatching(why) }])
   })
 
-  it("is refused if its verdicts.json is invalid", () => {
+  it("throws if the file of expected verdicts, verdicts.json, is invalid", () => {
     expect(() => HistoryFiles.filesOf(folderOf({ "verdicts.json": '{"x": 1}' }))).toThrow(
       /not a table/
     )
   })
 })
 
-describe("the recorded histories", () => {
+describe("the external histories that test the linearizability checker", () => {
   const folder = process.env.HISTORIES
   const files = folder === undefined ? [] : HistoryFiles.filesOf(folder)
 
-  it("exist in the folder that the variable HISTORIES names", (context) => {
+  it("exist in the folder that the environment variable HISTORIES names", (context) => {
     context.skip(folder === undefined, "HISTORIES is not set; see docs/internals/testing.md")
     expect(files, `the histories in ${folder}`).not.toEqual([])
   })
 
-  it.for(files)("%s gets its expected verdict", (name) => {
+  it.for(files)("each get their expected verdict: %s", (name) => {
     expect(HistoryFiles.judge(folder!, name)).toMatchObject({ _tag: "Right" })
   })
 })

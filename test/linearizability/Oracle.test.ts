@@ -57,10 +57,10 @@ const subject =
 
 const subjects = [
   ["a register", subject({ ...RegisterModel, object: RandomObjects.register, keyOf: undefined })],
-  ["a text", subject({ ...AppendModel, object: RandomObjects.texts(["k"]) })],
-  ["texts by key", subject({ ...AppendModel, object: RandomObjects.texts(["k", "l"]) })],
-  ["a key", subject({ ...KvModel, object: RandomObjects.kv(["k"]) })],
-  ["keys", subject({ ...KvModel, object: RandomObjects.kv(["k", "l"]) })]
+  ["one appendable string", subject({ ...AppendModel, object: RandomObjects.texts(["k"]) })],
+  ["two appendable strings", subject({ ...AppendModel, object: RandomObjects.texts(["k", "l"]) })],
+  ["one key of the store", subject({ ...KvModel, object: RandomObjects.kv(["k"]) })],
+  ["two keys of the store", subject({ ...KvModel, object: RandomObjects.kv(["k", "l"]) })]
 ] as const
 
 /** At most six operations, so at most 720 orders for each subset of the unknown ones. */
@@ -73,8 +73,8 @@ const smallShape = (numbers: SeededNumbers): RandomHistory.Shape => ({
 
 const histories = 600
 
-describe("the checker agrees with a search of all orders", () => {
-  it.each(subjects)("on random histories of %s", (_name, make) => {
+describe("the linearizability checker agrees with a brute-force search of all orders", () => {
+  it.each(subjects)("on short random histories of operations on %s", (_name, make) => {
     const counts = { Linearizable: 0, Violation: 0, Undecided: 0 }
     for (let seed = 1; seed <= histories; seed++) {
       const numbers = seededNumbers(seed)
@@ -94,8 +94,8 @@ describe("the checker agrees with a search of all orders", () => {
   })
 })
 
-describe("a long, correct history", () => {
-  it.each(subjects)("of %s is linearizable, with a valid order as proof", (_name, make) => {
+describe("the linearizability checker accepts a long, correct history", () => {
+  it.each(subjects)("of operations on %s, and returns a valid order as proof", (_name, make) => {
     for (let seed = 1; seed <= 5; seed++) {
       const shape = { operations: 300, clients: 6, lies: 0, losses: 0.08 }
       const sample = make(shape, seededNumbers(seed))
@@ -108,8 +108,8 @@ describe("a long, correct history", () => {
   })
 })
 
-describe("a hundred writes of unknown outcome on one key", () => {
-  it("are decided within the work limit", () => {
+describe("the linearizability checker", () => {
+  it("accepts a correct history with about 100 writes of unknown outcome on one key, within its limit on search steps", () => {
     let inputCount = 0
     const [object, { model, keyOf }] = [RandomObjects.kv(["k"]), KvModel]
     const unique: typeof object = {
@@ -129,8 +129,8 @@ describe("a hundred writes of unknown outcome on one key", () => {
   })
 })
 
-describe("a planted bug in the checker is caught", () => {
-  it.each(plantedRules)("%s", (planted) => {
+describe("a planted bug in the linearizability checker", () => {
+  it.each(plantedRules)("causes a wrong verdict on some test history: %s", (planted) => {
     let disagreements = examples.filter(
       ({ check, isLinearizable }) => (check(planted) === "Linearizable") !== isLinearizable
     ).length
