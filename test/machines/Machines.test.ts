@@ -15,7 +15,7 @@ const run = Effect.callback<{ readonly code: number | null; readonly output: str
 })
 
 it.live(
-  "three hosts survive a cutover, partitions, and moved and lost members, and send no plaintext",
+  "a cluster on three hosts loses no write and sends no plaintext through a cutover, partitions, and moved and lost members",
   (context) =>
     Effect.gen(function* () {
       const missing = Hosts.missing()
