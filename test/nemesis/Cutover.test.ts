@@ -12,7 +12,7 @@ import * as Report from "./Report.ts"
 
 const seeds = (process.env.NEMESIS_CUTOVER_SEEDS ?? "22,5,7").split(",").map(Number)
 
-describe("a cutover on three processes with eight clients stays correct if a fault interrupts it", () => {
+describe("a cutover on three processes with eight clients completes and stays linearizable if the leader fails during it", () => {
   for (const seed of seeds) {
     const plan = CutoverPlan.make(seed, 3)
     it.live(CutoverPlan.describe(plan), () =>

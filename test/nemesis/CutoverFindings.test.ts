@@ -50,8 +50,8 @@ const good = {
   states: [{ nodeName: "n1", sealsNames: false }]
 }
 
-describe("the judge of a cutover", () => {
-  it("reports no finding for a correct run", () => {
+describe("the check of the nodes after a cutover under faults", () => {
+  it("reports nothing if every node has completed the cutover at the same index", () => {
     expect(Findings.findings(good)).toEqual([])
   })
 
@@ -61,13 +61,13 @@ describe("the judge of a cutover", () => {
     [{ answeredIndex: 71 }, "n1 answered 71 when asked again"],
     [{ isBarrierClosed: true }, "the barrier of n1 is closed"],
     [{ isWrapFlagSet: false }, "the wrap flag of n1 is not set"]
-  ])("reports a node whose status has %j", (change, finding) => {
+  ])("reports a node whose status contradicts the completed cutover: %j", (change, finding) => {
     const views = [view, { ...view, ...change }]
     expect(Findings.findings({ ...good, views })).toEqual([expect.stringContaining(finding)])
   })
 })
 
-describe("the client errors of a cutover", () => {
+describe("the check for errors that clients must not see during a cutover", () => {
   const call = (isInSession: boolean, reason: string): Call => ({
     ...{ client: "c", writes: [], isInSession, invokedAt: 0 },
     end: { _tag: "Unknown", reason }
@@ -82,24 +82,24 @@ describe("the client errors of a cutover", () => {
   ]
   const errorsOf = (...calls: ReadonlyArray<Call>) => Findings.clientErrors(calls, [])
 
-  it("include a failed write of a session, but not a write that was still in flight", () => {
+  it("reports a failed write of a client with a session, but not a write that was still in flight", () => {
     expect(errorsOf(call(true, "ConnectionLost: x"), call(true, "in flight"))).toEqual([
       "c: ConnectionLost: x"
     ])
   })
 
-  it.each(forbiddenTags)("include %s for any client", (tag) => {
+  it.each(forbiddenTags)("reports the error %s, whether or not the client retries", (tag) => {
     expect(errorsOf(call(false, `${tag}: x`))).toEqual([`c: ${tag}: x`])
     const attempts = [{ client: "c", reason: `${tag}: x` }]
     expect(Findings.clientErrors([], attempts)).toEqual([`an attempt of c: ${tag}: x`])
   })
 
-  it.each(allowedTags)("exclude %s for a client that does not retry", (tag) => {
+  it.each(allowedTags)("tolerates the error %s for a client that does not retry", (tag) => {
     expect(errorsOf(call(false, `${tag}: x`), call(false, "in flight"))).toEqual([])
     expect(Findings.clientErrors([], [{ client: "c", reason: `${tag}: x` }])).toEqual([])
   })
 
-  it("include LeaseUnknown, unless the write was for a leased key", () => {
+  it("reports LeaseUnknown, unless the write was for a leased key", () => {
     const leaseCall = call(false, "LeaseUnknown: x")
     expect(errorsOf(leaseCall)).toEqual(["c: LeaseUnknown: x"])
     const key = `${leasePrefix}1`
@@ -107,7 +107,7 @@ describe("the client errors of a cutover", () => {
   })
 
   it.each(["put", "delete", "txn", "openSession", "get", "range"] as const)(
-    "include a CutoverInFlight that the client has retried: %s",
+    "reports a CutoverInFlight even if the client's retry succeeds, for the operation %s",
     async (refusedKind) => {
       const recorder = new Recorder()
       const workload = Effect.gen(function* () {
@@ -127,7 +127,7 @@ describe("the client errors of a cutover", () => {
     }
   )
 
-  it("exclude a CutoverInFlight that arrives after the node's own wait has timed out", () => {
+  it("tolerates a CutoverInFlight once the call has waited 10 seconds, which is the node's time-out", () => {
     let now = 0
     const recorder = new Recorder(undefined, () => now)
     recorder.calls.push({ ...call(true, "in flight"), client: "s" })
@@ -178,21 +178,21 @@ describe("the time until writes resume after the leader is killed", () => {
   const inTime = kills(...Array.from({ length: 4 }, () => 1))
   const late = kills(...Array.from({ length: 4 }, () => 10 * limit))
 
-  it("is reported if its median over nine or more kills exceeds the limit", () => {
+  it("is reported as too slow if its median over nine or more kills exceeds two election time-outs", () => {
     expect(Report.tooSlow([...inTime, ...kills(limit), ...late])).toEqual([])
     expect(Report.tooSlow([...inTime, ...kills(limit + 10), ...late])).toEqual([
       "TOO SLOW: after 9 kills writes flowed again after 2.01 election time-outs in the median, more than 2"
     ])
   })
 
-  it("is not judged with fewer than nine kills", () => {
+  it("is never reported as too slow if fewer than nine kills were measured", () => {
     const others = Array.from({ length: 9 }, () => episode("pause", 10 * limit))
     const unreached = episode("kill", undefined)
     expect(Report.tooSlow([...late, ...late, unreached, ...others])).toEqual([])
   })
 })
 
-describe("the canaries", () => {
+describe("the search of a node's files for known test keys and values after a cutover", () => {
   let directory: string
   const canaries = new Canaries(false)
   const place = () => ({ nodeName: "n1", directory, log: join(directory, "../n1.log") }) as Place
@@ -215,7 +215,7 @@ describe("the canaries", () => {
     return Findings.findings({ ...good, searches })
   }
 
-  it("cause no finding where plaintext is expected", async () => {
+  it("reports nothing if it finds them only where plaintext is allowed", async () => {
     expect(await findingsWith({})).toEqual([])
   })
 
@@ -224,14 +224,14 @@ describe("the canaries", () => {
     ["log/data.mdb", () => canaries.sealedValue, "a value written after the cutover"],
     ["BALLAST", () => canaries.sealedValue, "a value written after the cutover"],
     ["../n1.log", () => canaries.sealedKey, "n1 has logged a key or a value"]
-  ])("are reported if they are found as plaintext in %s", async (file, canary, finding) => {
+  ])("reports plaintext from after the cutover in the file %s", async (file, canary, finding) => {
     expect(await findingsWith({ [file]: `..${canary()}client` })).toEqual(
       expect.arrayContaining([expect.stringContaining(finding)])
     )
     await write("BALLAST", "")
   })
 
-  it("make the plaintext search count as broken if it does not find them where plaintext is expected", async () => {
+  it("reports itself as broken if it does not find them where plaintext is expected", async () => {
     expect(await findingsWith({ "state/data.mdb": "" })).toEqual([
       expect.stringContaining("a key is not found")
     ])
@@ -240,7 +240,7 @@ describe("the canaries", () => {
     expect(Findings.hasTeeth([search])).toBe(true)
   })
 
-  it("must not be found in a state that seals its names", () => {
+  it("reports a plaintext key name in the state of a node that encrypts key names", () => {
     const states = [{ nodeName: "n1", sealsNames: true }]
     const searches = [{ ...search, sealedKey: nowhere }]
     expect(Findings.findings({ ...good, states, searches })).toEqual([])
@@ -249,7 +249,7 @@ describe("the canaries", () => {
     ])
   })
 
-  it("differ in each encryption phase, and a planted bug writes those for after the cutover in phase 1", () => {
+  it("uses different test data before and after the cutover, unless a planted bug writes the later data early", () => {
     const { plainValue, sealedKey, sealedValue } = canaries
     expect(canaries.marks()).toEqual({ key: "", value: plainValue })
     canaries.time = "phase 1"

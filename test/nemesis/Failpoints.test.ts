@@ -40,23 +40,25 @@ const reachedSteps = (directory: string) =>
   )
 
 describe("a node with failpoints", () => {
-  it.live("pauses at each armed step in turn, and still completes the cutover", () =>
-    Effect.gen(function* () {
-      const { failpoints, nodes, operator } = yield* startNode
-      yield* Effect.forEach(Failpoint.steps, (step) => Failpoints.arm(failpoints, step))
-      const cutoverFiber = yield* Effect.forkChild(
-        operator.order((client) => client.enableRaftEnvelope)
-      )
-      for (const [at, step] of Failpoint.steps.entries()) {
-        assert.strictEqual(yield* Failpoints.reached(failpoints, step, nodes), "n1")
-        assert.deepStrictEqual(yield* reachedSteps(failpoints), Failpoint.steps.slice(0, at + 1))
-        yield* nodes.signal("n1", "SIGCONT")
-      }
-      assert.isDefined(yield* Fiber.join(cutoverFiber))
-    })
+  it.live(
+    "pauses at each cutover step whose failpoint is set, and then completes the cutover",
+    () =>
+      Effect.gen(function* () {
+        const { failpoints, nodes, operator } = yield* startNode
+        yield* Effect.forEach(Failpoint.steps, (step) => Failpoints.arm(failpoints, step))
+        const cutoverFiber = yield* Effect.forkChild(
+          operator.order((client) => client.enableRaftEnvelope)
+        )
+        for (const [at, step] of Failpoint.steps.entries()) {
+          assert.strictEqual(yield* Failpoints.reached(failpoints, step, nodes), "n1")
+          assert.deepStrictEqual(yield* reachedSteps(failpoints), Failpoint.steps.slice(0, at + 1))
+          yield* nodes.signal("n1", "SIGCONT")
+        }
+        assert.isDefined(yield* Fiber.join(cutoverFiber))
+      })
   )
 
-  it.live("does not pause if no step is armed", () =>
+  it.live("completes a cutover without pausing if no failpoint is set", () =>
     Effect.gen(function* () {
       const { failpoints, operator } = yield* startNode
       assert.isDefined(yield* operator.order((client) => client.enableRaftEnvelope))

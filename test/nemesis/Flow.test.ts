@@ -22,8 +22,8 @@ const drain = (flow: Flow, traffic: Traffic, now: number) => {
   }
 }
 
-describe("a flow through the fault proxy", () => {
-  it("delivers everything in order, and ends once", () => {
+describe("one direction of a connection through the fault-injecting proxy", () => {
+  it("delivers the connect, the data and the end of the stream once and in order if there is no fault", () => {
     const flow = new Flow()
     flow.push({ _tag: "Open" }, at(0))
     flow.push(send("ab"), at(0))
@@ -35,7 +35,7 @@ describe("a flow through the fault proxy", () => {
     expect(drain(flow, pass, 2)).toEqual([])
   })
 
-  it("delivers a reset after an end, but nothing after a reset", () => {
+  it("delivers a reset after the end of the stream, but nothing after a reset", () => {
     const flow = new Flow()
     for (const content of [end, reset, send("a")]) flow.push(content, at(0))
     expect(drain(flow, pass, 0)).toEqual(["end", "reset"])
@@ -43,7 +43,7 @@ describe("a flow through the fault proxy", () => {
     expect(drain(flow, pass, 0)).toEqual([])
   })
 
-  it("buffers data and the end while it is held, and delivers them when it is released", () => {
+  it("buffers data and the end of the stream while traffic is paused, and delivers them afterwards", () => {
     const flow = new Flow()
     flow.push(send("a"), at(0))
     flow.push(end, at(0))
@@ -53,7 +53,7 @@ describe("a flow through the fault proxy", () => {
   })
 
   it.each([end, reset, { _tag: "Open" } as const])(
-    "buffers a connection event $_tag without data while traffic is held, and delivers it afterwards",
+    "buffers the connection event $_tag while traffic is paused, and delivers it afterwards",
     (content) => {
       const flow = new Flow()
       flow.push(content, at(0))
@@ -74,16 +74,16 @@ describe("a flow through the fault proxy", () => {
   })
 
   it.each([
-    ["an end", end],
-    ["an opening", { _tag: "Open" } as const]
-  ])("resets its connection if it has dropped %s of that connection", (_name, content) => {
+    ["the end of the stream", end],
+    ["the connect", { _tag: "Open" } as const]
+  ])("resets the connection after it has dropped a connection event: %s", (_name, content) => {
     const flow = new Flow()
     flow.push(content, at(0))
     expect(drain(flow, drop, 0)).toEqual([])
     expect(drain(flow, pass, 0)).toEqual(["reset"])
   })
 
-  it("continues after a period of dropping in which nothing was sent", () => {
+  it("keeps working after a fault that drops traffic, if nothing was sent during the fault", () => {
     const flow = new Flow()
     expect(drain(flow, drop, 0)).toEqual([])
     flow.push(send("a"), at(0))
@@ -122,14 +122,14 @@ describe("a flow through the fault proxy", () => {
     expect(now).toBeCloseTo(40)
   })
 
-  it("makes progress even at one byte a second", () => {
+  it("still delivers data when it is throttled to one byte a second", () => {
     const flow = new Flow()
     flow.push(send("ab"), at(0))
     expect(drain(flow, slow(1), 0)).toEqual(["a", "wait 1000"])
     expect(drain(flow, slow(1), 1_000)).toEqual(["b"])
   })
 
-  it("keeps every byte in order, whatever the traffic becomes", () => {
+  it("delivers every byte in order while pauses, delays and throttling alternate at random", () => {
     for (let seed = 1; seed <= 200; seed++) {
       const numbers = seededNumbers(seed)
       const flow = new Flow()

@@ -26,10 +26,10 @@ const unknownPut = (key: string, invokedAt: number): Call => ({
 
 const findings = (calls: ReadonlyArray<Call>, last: number) => Judge.judge(calls, last).violations
 
-describe("the judge of the store's revisions", () => {
+describe("the checker of revisions in a recorded client history", () => {
   const both = [put("a", 1, [0, 1]), put("b", 2, [2, 3])]
 
-  it("accepts consecutive revisions", () => {
+  it("accepts writes with consecutive revisions", () => {
     expect(findings(both, 2)).toEqual([])
     expect(findings([put("a", 2, [0, 3]), put("b", 1, [2, 4])], 2)).toEqual([])
   })
@@ -46,15 +46,15 @@ describe("the judge of the store's revisions", () => {
     ])
   })
 
-  it("reports a final revision that the writes do not account for", () => {
+  it("reports a store whose final revision is higher or lower than the recorded writes allow", () => {
     expect(findings(both, 3)).toEqual([expect.stringContaining("so 1 more changes were made")])
     expect(findings([...both, unknownPut("c", 4)], 3)).toEqual([])
     expect(findings(both, 1)).toEqual([expect.stringContaining("the store ended at 1")])
   })
 })
 
-describe("a write of a session", () => {
-  it("is reported if it was applied twice", () => {
+describe("the checker of a recorded client history", () => {
+  it("reports a retried write of a session that its client found to be applied twice", () => {
     const [call] = [put("a", 1, [0, 1])]
     const wrong = { parts: [], wrong: "only this client writes chain" }
     const retry: Call = { ...call!, invokedAt: 2, end: { _tag: "Answered", at: 3, answer: wrong } }
@@ -62,8 +62,8 @@ describe("a write of a session", () => {
   })
 })
 
-describe("a history that exceeds the work limit", () => {
-  it("is undecided", () => {
+describe("the linearizability check of a recorded client history", () => {
+  it("is undecided, and reports no violation, if it exceeds its limit on search steps", () => {
     const calls = Array.from({ length: 20 }, (_, at) => put("a", at + 1, [0, 100]))
     expect(Judge.judge(calls, 20, { workMax: 5 })).toEqual({ violations: [], isUndecided: true })
   })
@@ -101,7 +101,7 @@ const recordAndJudge = (lie: PlantedLie | undefined) =>
     return Judge.judge(recorder.calls, revision)
   }).pipe(Effect.runPromise)
 
-describe("a recorder", () => {
+describe("the recorder of client calls", () => {
   it("records an interrupted write with an unknown outcome", async () => {
     const recorder = new Recorder()
     const request = { client: "c", writes: unknownPut("a", 0).writes, isInSession: false }
@@ -125,12 +125,12 @@ describe("a recorder", () => {
     }
   })
 
-  it("without a planted bug passes the judge", async () => {
+  it("produces a linearizable history from a correct store", async () => {
     expect(await recordAndJudge(undefined)).toEqual({ violations: [], isUndecided: false })
   })
 
   it.each(["stale-read", "lost-write"] as const)(
-    "with a planted %s fails the judge",
+    "produces a history that is not linearizable if it has the planted bug %s",
     async (lie) => {
       const { violations } = await recordAndJudge(lie)
       expect(violations[0]).toContain("no order explains the answer of")

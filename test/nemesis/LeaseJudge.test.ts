@@ -28,19 +28,19 @@ const findings = (
     healed: { ...healed, elections }
   })
 
-describe("the lease judge", () => {
-  it("accepts a key that lives until the promised time, and is deleted soon after", () => {
+describe("the checker of leases in a recorded client history", () => {
+  it("accepts a leased key that exists until its lease expires, and is deleted soon after", () => {
     expect(findings(lease, [put, removedAt(3_501)])).toEqual([])
     expect(findings({ ...lease, thereAt: 9_000 }, [put, removedAt(9_100)])).toEqual([])
   })
 
-  it("reports a key that is deleted early", () => {
+  it("reports a key that is deleted before its lease expires", () => {
     expect(findings(lease, [put, removedAt(3_400)])).toEqual([
       expect.stringContaining("was gone 100 ms before its lease of")
     ])
   })
 
-  it("detects an early deletion from a later revision, even if watchers receive it late", () => {
+  it("reports a deletion that watchers receive late, if another write's revision proves that it preceded the lease's expiry", () => {
     const later: Call = {
       ...{ client: "c", writes: [], isInSession: false, invokedAt: 3_000 },
       end: { _tag: "Answered", at: 3_300, answer: { parts: [], taken: 3 } }
@@ -50,13 +50,13 @@ describe("the lease judge", () => {
     ])
   })
 
-  it("accepts an early deletion after a revocation, but not before", () => {
+  it("accepts a deletion before the lease expires only if the lease was revoked first", () => {
     const revoked = { ...lease, revokedAt: 2_500 }
     expect(findings(revoked, [put, removedAt(2_600)])).toEqual([])
     expect(findings(revoked, [put, removedAt(2_400)])).toHaveLength(1)
   })
 
-  it("reports a lease that is unknown to the cluster before its promised time", () => {
+  it("reports a lease that the cluster no longer knows although it has not expired", () => {
     expect(findings({ ...lease, unknownAt: 3_600 }, [put, removedAt(3_600)])).toEqual([])
     expect(findings({ ...lease, unknownAt: 3_000 }, [put, removedAt(3_600)])).toHaveLength(1)
   })

@@ -9,12 +9,12 @@ const turn = (holder: string, fencing: number, at: readonly [from: number, to: n
 })
 const findings = (...turns: ReadonlyArray<Turn>) => LockJudge.findings({ turns, watched: [] })
 
-describe("the lock judge", () => {
+describe("the checker of locks in a recorded client history", () => {
   it("accepts successive holders with rising fencing numbers", () => {
     expect(findings(turn("a", 1, [0, 1]), turn("b", 4, [1, 2]), turn("a", 7, [3, 4]))).toEqual([])
   })
 
-  it("reports a holder that overlaps with any earlier holder", () => {
+  it("reports a client that acquires the lock while any earlier holder still has it", () => {
     expect(findings(turn("a", 1, [0, 2]), turn("b", 4, [1.5, 3]))).toEqual([
       "b had the lock at 1.500 with number 4, 0.5 ms too early: a had the lock at 0.000 with number 1"
     ])
@@ -29,7 +29,7 @@ describe("the lock judge", () => {
     ])
   })
 
-  it("reports a fencing number that is not the revision of a waiter's key", () => {
+  it("reports a fencing number that is not the revision at which some client queued for the lock", () => {
     const key = `${lockName}/1`
     const changes = [{ key, value: "", createRevision: 4 }]
     const watched: Watched = { watcher: "w", askedAt: 0, told: [{ revision: 4, at: 0, changes }] }

@@ -20,7 +20,7 @@ const nodeCountOf = (seed: number) => (seed % 5 === 0 ? 5 : 3)
 vi.setConfig({ maxConcurrency: 2 })
 const turn = Semaphore.makeUnsafe(1)
 
-describe.concurrent("three or five processes with eight clients stay correct under random faults", () => {
+describe.concurrent("a cluster of three or five processes with eight clients stays linearizable under random faults", () => {
   for (let seed = first; seed < first + episodes; seed++) {
     const plan = Plan.make(seed, nodeCountOf(seed))
     it.live(Plan.describe(plan), () =>

@@ -9,11 +9,13 @@ import * as Report from "./Report.ts"
 /** The offset keeps this seed apart from those of `Nemesis.test.ts`, which start at 1. */
 const plan = Plan.make(Number(process.env.NEMESIS_SEED ?? 1_001), 3)
 
-it.live(`three processes stay correct under random faults: ${Plan.describe(plan)}`, () =>
-  Effect.gen(function* () {
-    const turn = Semaphore.makeUnsafe(1)
-    const outcome = yield* Episode.run({ plan, turn, say: () => {} })
-    assert.isTrue(Report.isGood([outcome]), Report.episode(outcome))
-    assert.isAtLeast(outcome.operations, Episode.operationsBeforeFaults)
-  })
+it.live(
+  `a cluster of three processes stays linearizable under random faults: ${Plan.describe(plan)}`,
+  () =>
+    Effect.gen(function* () {
+      const turn = Semaphore.makeUnsafe(1)
+      const outcome = yield* Episode.run({ plan, turn, say: () => {} })
+      assert.isTrue(Report.isGood([outcome]), Report.episode(outcome))
+      assert.isAtLeast(outcome.operations, Episode.operationsBeforeFaults)
+    })
 )

@@ -7,8 +7,8 @@ import * as Link from "./Link.ts"
 import * as PeerLinks from "./PeerLinks.ts"
 import * as Plan from "./Plan.ts"
 
-describe("a plan", () => {
-  it("is a function of its seed", () => {
+describe("the random plan of faults to inject", () => {
+  it("is the same for the same seed, and differs for another seed", () => {
     expect(Plan.make(7)).toEqual(Plan.make(7))
     expect(Plan.make(7)).not.toEqual({ ...Plan.make(8), seed: 7 })
     expect(Plan.make(7, 5)).toEqual({ ...Plan.make(7), nodeCount: 5 })
@@ -25,8 +25,8 @@ describe("a plan", () => {
   })
 })
 
-describe("a plan of a cutover", () => {
-  it("covers every pair of step and fault in 27 seeds, and each step and each fault in 9", () => {
+describe("the plan of which fault to inject at which cutover step", () => {
+  it("covers every pair of step and fault within 27 seeds, and each step and each fault within 9 seeds", () => {
     const { cellCount, faults, make } = CutoverPlan
     expect(cellCount).toBe(27)
     const plans = Array.from({ length: cellCount }, (_, at) => make(100 + at))
@@ -38,7 +38,7 @@ describe("a plan of a cutover", () => {
   })
 })
 
-describe("the links between nodes", () => {
+describe("the fault-injecting links between nodes", () => {
   /** Three fake proxies that remember the last link set for each origin. */
   const threeNodes = () => {
     const links = new PeerLinks.PeerLinks()
@@ -59,7 +59,7 @@ describe("the links between nodes", () => {
     expect(linkAt("c", "b")).toEqual(Link.joined())
   })
 
-  it("apply the newer of two faults, and the older again when the newer ends", () => {
+  it("apply the newer of two overlapping faults, and the older again when the newer ends", () => {
     const { linkAt, links } = threeNodes()
     const older = { pairs: PeerLinks.between(["a"], ["b"]), traffic: Link.hold }
     const newer = { pairs: PeerLinks.between(["a"], ["b", "c"]), traffic: Link.slow(1_000) }
@@ -74,8 +74,8 @@ describe("the links between nodes", () => {
   })
 })
 
-describe("the links between clients and nodes", () => {
-  it("apply the newer of two faults of a node, and none once they are healed", () => {
+describe("the fault-injecting links between clients and nodes", () => {
+  it("apply the newer of two overlapping faults on a node, and no fault once they are healed", () => {
     const links = new ClientLinks.ClientLinks()
     const linksByNode = new Map<string, Link.Link>()
     const add = (name: string) =>
@@ -95,7 +95,7 @@ describe("the links between clients and nodes", () => {
     expect(all()).toEqual([Link.joined(), Link.joined(), Link.joined()])
   })
 
-  it("map every random number to one of seven faults, and use all seven", () => {
+  it("choose one of seven kinds of fault for any random number, and can choose each kind", () => {
     const links = Array.from({ length: 100 }, (_, at) => ClientLinks.linkOf(at / 100))
     expect(new Set(links).size).toBe(7)
     expect(links).not.toContain(undefined)

@@ -28,7 +28,7 @@ const open = Effect.fnUntraced(function* (options: Partial<Proxy.Options> = {}) 
   return { ends: target.ends, proxy, join, waiting }
 })
 
-describe("a healthy proxy link", () => {
+describe("the fault-injecting proxy, on a healthy link,", () => {
   it.effect("forwards data and the end of the stream both ways, then releases the connection", () =>
     Effect.gen(function* () {
       const { join, proxy } = yield* open()
@@ -46,7 +46,7 @@ describe("a healthy proxy link", () => {
     })
   )
 
-  it.effect("forwards a reset from either side", () =>
+  it.effect("forwards a TCP reset from either side", () =>
     Effect.gen(function* () {
       const { join, proxy } = yield* open()
       const one = yield* join
@@ -60,7 +60,7 @@ describe("a healthy proxy link", () => {
     })
   )
 
-  it.effect("releases a socket that is ended and reset in the same tick", () =>
+  it.effect("closes both sockets if a connection is ended and reset in the same tick", () =>
     Effect.gen(function* () {
       const { join, proxy } = yield* open()
       const { client, server } = yield* join
@@ -77,7 +77,7 @@ describe("a healthy proxy link", () => {
     })
   )
 
-  it.effect("resets a client whose target is not there", () =>
+  it.effect("resets a client's connection if the target server is not listening", () =>
     Effect.gen(function* () {
       const gone = yield* Effect.scoped(Sockets.listening)
       const { proxy } = yield* open({ target: gone.address })
@@ -89,8 +89,8 @@ describe("a healthy proxy link", () => {
   )
 })
 
-describe("a link that is cut", () => {
-  it.effect("resets existing and new connections until it is restored", () =>
+describe("the fault-injecting proxy, on a link that is cut,", () => {
+  it.effect("resets existing and new connections until the link is restored", () =>
     Effect.gen(function* () {
       const { ends, join, proxy } = yield* open()
       const { client, server } = yield* join
@@ -109,24 +109,26 @@ describe("a link that is cut", () => {
   )
 })
 
-describe("a black hole that buffers", () => {
-  it.effect("holds the client's data and end of stream, while the other direction works", () =>
-    Effect.gen(function* () {
-      const { join, proxy, waiting } = yield* open()
-      const { client, server } = yield* join
-      proxy.set(Link.joined({ toTarget: Link.hold }))
-      client.socket.end("held")
-      server.send("passes")
-      yield* until(() => client.text === "passes" && waiting()[0]?.toTarget === 4)
-      yield* turns(20)
-      expect([server.text, server.isEnded, client.isClosed]).toEqual(["", false, false])
-      proxy.set(Link.joined())
-      yield* until(() => server.isEnded)
-      expect(server.text).toBe("held")
-    })
+describe("the fault-injecting proxy, while it pauses traffic,", () => {
+  it.effect(
+    "buffers the client's data and end of stream, but forwards the unpaused direction",
+    () =>
+      Effect.gen(function* () {
+        const { join, proxy, waiting } = yield* open()
+        const { client, server } = yield* join
+        proxy.set(Link.joined({ toTarget: Link.hold }))
+        client.socket.end("held")
+        server.send("passes")
+        yield* until(() => client.text === "passes" && waiting()[0]?.toTarget === 4)
+        yield* turns(20)
+        expect([server.text, server.isEnded, client.isClosed]).toEqual(["", false, false])
+        proxy.set(Link.joined())
+        yield* until(() => server.isEnded)
+        expect(server.text).toBe("held")
+      })
   )
 
-  it.effect("holds the target's answers, while the other direction works", () =>
+  it.effect("buffers the server's data, but forwards the unpaused direction", () =>
     Effect.gen(function* () {
       const { join, proxy, waiting } = yield* open()
       const { client, server } = yield* join
@@ -163,8 +165,8 @@ describe("a black hole that buffers", () => {
   )
 })
 
-describe("a black hole that drops data", () => {
-  it.effect("resets a connection that lost bytes when it is over, and leaves the others", () =>
+describe("the fault-injecting proxy, after a period of dropping traffic,", () => {
+  it.effect("resets a connection that lost bytes, and keeps an idle connection open", () =>
     Effect.gen(function* () {
       const { join, proxy } = yield* open()
       const [idle, busy] = [yield* join, yield* join]
@@ -181,7 +183,7 @@ describe("a black hole that drops data", () => {
     })
   )
 
-  it.effect("resets a client whose connection was lost before it got through", () =>
+  it.effect("resets a connection that was opened in that period and never reached the server", () =>
     Effect.gen(function* () {
       const { ends, proxy } = yield* open()
       proxy.set(Link.blackHole(Link.drop))
@@ -194,7 +196,7 @@ describe("a black hole that drops data", () => {
   )
 })
 
-describe("a slow link", () => {
+describe("the fault-injecting proxy, on a slow link,", () => {
   it.effect("delivers nothing before the delay and the jitter have passed", () =>
     Effect.gen(function* () {
       const { join, proxy, waiting } = yield* open({ random: () => 0.5 })
@@ -210,7 +212,7 @@ describe("a slow link", () => {
     })
   )
 
-  it.effect("delivers at its configured rate, and flushes the rest when it is restored", () =>
+  it.effect("delivers at the configured rate, and flushes the rest when the link is restored", () =>
     Effect.gen(function* () {
       const { join, proxy, waiting } = yield* open()
       const { client, server } = yield* join
@@ -227,28 +229,30 @@ describe("a slow link", () => {
   )
 })
 
-describe("back-pressure", () => {
+describe("the fault-injecting proxy, at its resource limits,", () => {
   const bufferBytesMax = 16 * 1_024
   const payload = Buffer.alloc(24 * 1_024 * 1_024, "0123456789")
 
-  it.effect("a black hole keeps no more than its buffer, and loses nothing of it", () =>
-    Effect.gen(function* () {
-      const { join, proxy, waiting } = yield* open({ bufferBytesMax })
-      const { client, server } = yield* join
-      proxy.set(Link.blackHole())
-      client.socket.end(payload)
-      yield* until(() => (waiting()[0]?.toTarget ?? 0) >= bufferBytesMax)
-      yield* turns(300)
-      // One read of a socket is at most 64 KiB.
-      expect(waiting()[0]?.toTarget).toBeLessThan(bufferBytesMax + 64 * 1_024 + 1)
-      expect(client.socket.writableLength).toBeGreaterThan(0)
-      proxy.set(Link.joined())
-      yield* until(() => server.isEnded)
-      expect(server.bytes.equals(payload)).toBe(true)
-    })
+  it.effect(
+    "stops reading from a client once paused traffic fills the buffer, and loses no byte",
+    () =>
+      Effect.gen(function* () {
+        const { join, proxy, waiting } = yield* open({ bufferBytesMax })
+        const { client, server } = yield* join
+        proxy.set(Link.blackHole())
+        client.socket.end(payload)
+        yield* until(() => (waiting()[0]?.toTarget ?? 0) >= bufferBytesMax)
+        yield* turns(300)
+        // One read of a socket is at most 64 KiB.
+        expect(waiting()[0]?.toTarget).toBeLessThan(bufferBytesMax + 64 * 1_024 + 1)
+        expect(client.socket.writableLength).toBeGreaterThan(0)
+        proxy.set(Link.joined())
+        yield* until(() => server.isEnded)
+        expect(server.bytes.equals(payload)).toBe(true)
+      })
   )
 
-  it.effect("a target that does not read holds up its client", () =>
+  it.effect("applies back-pressure to a client whose server does not read, and loses no byte", () =>
     Effect.gen(function* () {
       const { join, proxy, waiting } = yield* open({ bufferBytesMax })
       const { client, server } = yield* join
@@ -264,7 +268,7 @@ describe("back-pressure", () => {
     })
   )
 
-  it.effect("more connections than allowed are reset", () =>
+  it.effect("resets a new connection that exceeds `connectionsMax`", () =>
     Effect.gen(function* () {
       const { join, proxy } = yield* open({ connectionsMax: 1 })
       yield* join
@@ -275,7 +279,7 @@ describe("back-pressure", () => {
   )
 })
 
-describe("links by origin", () => {
+describe("the fault-injecting proxy between nodes", () => {
   const greeting = (id: number): Buffer => {
     const { bootCount, clusterId, groupId, incarnation, memberId, nodeName, openingId } =
       openingOf(id)
@@ -292,7 +296,7 @@ describe("links by origin", () => {
     return Buffer.concat([Frame.header("hello", body.length), body])
   }
 
-  it("identify a peer by the name in its first frame, or by its address under TLS", () => {
+  it("identifies a peer by the node name in its first message, or by its IP address under TLS", () => {
     const name = openingOf(3).nodeName
     const hello = greeting(3)
     expect(PeerOrigin.originOf(hello.subarray(0, -1))).toBeUndefined()
@@ -314,7 +318,7 @@ describe("links by origin", () => {
     expect(PeerOrigin.originOf(handshake, "127.0.0.1")).toBe("")
   })
 
-  it.effect("apply separate faults to each peer, once it has identified itself", () =>
+  it.effect("applies separate faults to each peer, once the peer has identified itself", () =>
     Effect.gen(function* () {
       const { ends, proxy } = yield* open({ originOf: PeerOrigin.originOf })
       const [one, two] = [openingOf(1).nodeName, openingOf(2).nodeName]
@@ -345,8 +349,8 @@ describe("links by origin", () => {
   )
 })
 
-describe("a scope that closes", () => {
-  it.live("leaves no socket and no timer", () =>
+describe("closing the scope of the fault-injecting proxy", () => {
+  it.live("closes all its sockets and cancels all its timers", () =>
     Effect.gen(function* () {
       const timers = () =>
         process.getActiveResourcesInfo().filter((name) => name === "Timeout").length

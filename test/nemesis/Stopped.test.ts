@@ -12,13 +12,13 @@ const state = (nodeName: string, change: Partial<Stopped.State> = {}): Stopped.S
 const ends = [{ nodeName: "n1", code: 0 }]
 const good = { ends, states: [state("n1"), state("n2"), state("n3")] }
 
-describe("the judge of stopped nodes", () => {
-  it("reports no finding for a correct run", () => {
+describe("the comparison of the stopped nodes after a fault-injection run", () => {
+  it("reports nothing if the nodes exited with code 0 and have equal states", () => {
     expect(Stopped.findings(good)).toEqual([])
     expect(Stopped.undecided(good)).toEqual([])
   })
 
-  it.each([70, null])("reports a node that exited with the code %s", (code) => {
+  it.each([70, null])("reports a node that did not exit cleanly: exit code %s", (code) => {
     expect(Stopped.findings({ ...good, ends: [...ends, { nodeName: "n2", code }] })).toEqual([
       `n2 was stopped, and exited with code ${code}`
     ])
@@ -47,7 +47,7 @@ describe("the judge of stopped nodes", () => {
   })
 })
 
-describe("reading a node's contents", () => {
+describe("reading all keys of a node, to compare it with other nodes,", () => {
   const bytes = (text: string) => new TextEncoder().encode(text)
   const pageOf = (values: ReadonlyArray<string>) => (continuation: Uint8Array | undefined) => {
     const at = continuation?.[0] ?? 0
@@ -63,12 +63,12 @@ describe("reading a node's contents", () => {
   const contentsOf = (values: ReadonlyArray<string>) =>
     Effect.runSync(Healing.allPages(pageOf(values)))
 
-  it("covers every page, and records the revision of each", () => {
+  it("fetches every page of the range read, and records the revision of each page", () => {
     expect(contentsOf(["a", "b", "c"]).revisions).toEqual([7, 8, 9])
     expect(contentsOf(["a", "b", "c"])).toEqual(contentsOf(["a", "b", "c"]))
   })
 
-  it("detects a difference on the last page", () => {
+  it("gives different results for nodes that differ only on the last page of the range read", () => {
     expect(contentsOf(["a", "b", "c"]).text).not.toBe(contentsOf(["a", "b", "d"]).text)
   })
 })

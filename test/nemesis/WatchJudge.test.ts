@@ -37,7 +37,7 @@ const watched = (...all: ReadonlyArray<Told>): Watched => ({ watcher: "w", asked
 const findings = (history: ReadonlyArray<Call>, ...all: ReadonlyArray<Told>) =>
   WatchJudge.findings(history, [watched(...all)])
 
-describe("the watch judge", () => {
+describe("the checker of watch events in a recorded client history", () => {
   it("accepts a watcher that receives every change once, from its starting revision", () => {
     expect(findings(calls, start, first, second, event(2), third)).toEqual([])
     expect(findings(calls, event(1), second)).toEqual([])
@@ -67,7 +67,7 @@ describe("the watch judge", () => {
     ])
   })
 
-  it("reports a wrong value, a wrong create revision, and a change that precedes its write", () => {
+  it("reports an event with a wrong value or create revision, or that arrives before its write was sent", () => {
     const [wrong] = findings(calls, start, first, event(2, change("b", 9, 2)), third)
     expect(wrong).toBe("w received put b = 9 for revision 2, in which c put b = 2")
     expect(findings(calls, start, first, second, event(3, change("a", 3)))).toEqual([
@@ -78,14 +78,14 @@ describe("the watch judge", () => {
     ])
   })
 
-  it("reports two watchers that disagree about a revision", () => {
+  it("reports two watchers that receive different changes for the same revision", () => {
     const other = { ...watched(event(2), event(3, change("a", 3, 2))), watcher: "v" }
     expect(WatchJudge.findings(calls, [watched(start, first, second, third), other])).toEqual([
       "v and w disagree about revision 3: put a = 3 (created by 2), and put a = 3 (created by 1)"
     ])
   })
 
-  it("accepts a write of unknown outcome once, and a refused write never", () => {
+  it("accepts at most one event for a write of unknown outcome, and no event for a refused write", () => {
     const all = [start, first, second, third, event(4, change("c", 4))]
     expect(findings([...calls, unknownPut], ...all)).toEqual([])
     expect(findings([...calls, unknownPut], ...all, event(5, change("c", 4)))).toContain(
@@ -97,7 +97,7 @@ describe("the watch judge", () => {
     ])
   })
 
-  it("accepts the deletion of a leased key without a call, but not a write without a call", () => {
+  it("accepts a delete event of a leased key that no client requested, but reports such a put event", () => {
     const key = `${leasePrefix}1`
     expect(findings(calls, start, first, second, third, event(4, { key }))).toEqual([])
     expect(findings(calls, start, first, second, third, event(4, change(key, 4)))).toHaveLength(1)

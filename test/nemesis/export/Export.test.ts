@@ -85,7 +85,7 @@ function randomHistory(seed: number): ReadonlyArray<Call> {
   })
 }
 
-describe("the history for porcupine", () => {
+describe("a client history that is exported for the porcupine checker", () => {
   it("has a line for each invocation and each return", () => {
     expect(Porcupine.text(sample).split("\n")).toEqual([
       '{:process 0, :type :invoke, :f :get, :key "a", :value nil}',
@@ -107,7 +107,7 @@ describe("the history for porcupine", () => {
     ])
   })
 
-  it("is linearizable if the calls were", () => {
+  it("is linearizable if the original history was", () => {
     for (let seed = 1; seed <= 200; seed++) {
       expect(verdictOf(randomHistory(seed)), `seed ${seed}`).toBe("Linearizable")
     }
@@ -119,17 +119,17 @@ describe("the history for porcupine", () => {
     ["a lost delete", [call(2, 3, remove("a", true)), call(4, 5, get("a", "1"))]],
     ["a delete that misses a key", [call(2, 3, remove("a", false))]],
     ["a refused write that is read", [call(2, "Refused", put("a", "2")), call(4, 5, get("a", "2"))]]
-  ])("is judged not linearizable if it contains %s", (_, calls) => {
+  ])("is not linearizable if the original history has an anomaly: %s", (_, calls) => {
     expect(verdictOf([call(0, 1, put("a", "1")), ...calls])).toBe("Violation")
   })
 
-  it("lets two calls overlap if one begins at the moment when the other ends", () => {
+  it("treats two calls as concurrent if one begins at the moment when the other ends", () => {
     expect(verdictOf([call(0, 1, put("a", "1")), call(1, 2, get("a"))])).toBe("Linearizable")
   })
 })
 
-describe("the history for Elle", () => {
-  it("has a transaction for each call, without deletes and the later reads of missing keys", () => {
+describe("a client history that is exported for Jepsen's Elle checker", () => {
+  it("has one transaction for each call, but omits deletes and the reads that then find the key missing", () => {
     expect(Elle.text(sample).split("\n")).toEqual([
       '{:type :invoke, :process 0, :f :txn, :value [[:r "a" nil]]}',
       '{:type :ok, :process 0, :f :txn, :value [[:r "a" nil]]}',
@@ -164,7 +164,7 @@ describe("the history for Elle", () => {
 })
 
 it.each([Porcupine, Elle])(
-  "the export of a history refuses text that needs an escape",
+  "exporting a client history throws on a value with a quote, a backslash, a newline or a non-ASCII character",
   ({ text }) => {
     for (const value of ['"', "\\", "\n", "é"]) {
       expect(() => text([call(0, 1, put("a", value))])).toThrow(/cannot export/)
