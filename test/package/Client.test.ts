@@ -62,17 +62,17 @@ function imported(entry: string) {
   })
 }
 
-describe("the client", () => {
-  it("imports only Effect packages, while the main entry also imports LMDB", () => {
+describe("the entry point `sealog/client`", () => {
+  it("imports only Effect packages, while the main entry point also imports LMDB", () => {
     expect(packagesOf("src/client.ts")).toEqual(["@effect/platform-node", "effect"])
     expect(packagesOf("src/index.ts")).toContain("lmdb")
   })
 
-  it("is enough for the UI server, which therefore does not import LMDB", () => {
+  it("and the UI server import the same packages, so the UI server does not need LMDB", () => {
     expect(packagesOf("src/layers/http/UiServer.ts")).toEqual(["@effect/platform-node", "effect"])
   })
 
-  it("runs where LMDB and native code cannot be loaded, unlike the main entry", () => {
+  it("runs where LMDB and native code cannot be loaded, unlike the main entry point", () => {
     const { status, stderr, stdout } = imported("src/client.ts")
     expect([status, stdout], stderr).toEqual([0, "EndpointUnreachable"])
     const node = imported("src/index.ts")
@@ -80,7 +80,7 @@ describe("the client", () => {
     expect(node.stderr).toContain("refused: lmdb")
   })
 
-  it("and the main entry load without Effect's CircuitBreaker module, which only SealogCircuitBreakerStore needs", () => {
+  it("and the main entry point load without Effect's CircuitBreaker module, which only SealogCircuitBreakerStore needs", () => {
     const program = `
       import { registerHooks } from "node:module"
       registerHooks({

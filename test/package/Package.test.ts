@@ -141,7 +141,7 @@ beforeAll(async () => {
 
 afterAll(() => rmSync(folder, { recursive: true }))
 
-describe("the package", () => {
+describe("the npm package", () => {
   it("is public, has a version, and contains only the files that its users need", () => {
     const manifest = manifestOf(installed)
     expect(manifest).not.toHaveProperty("private")
@@ -171,7 +171,7 @@ describe("the package", () => {
     expect(modules.filter((module) => !existsSync(join(source, `src/${module}.ts`)))).toEqual([])
   })
 
-  it("has all entries that it declares, with their types and their sources for a debugger", () => {
+  it("contains every entry point that it declares, with type declarations and source maps", () => {
     const { exports } = manifestOf(installed)
     const { "./package.json": _, ...entries } = exports
     expect(Object.keys(entries)).toEqual([".", "./client", "./extend", "./cluster", "./shared"])
@@ -193,7 +193,7 @@ describe("the package", () => {
     expect(new Set(mapped).size).toBe(mapped.length)
   })
 
-  it("has a source map for each file of the library, and no chunk that is not imported", () => {
+  it("has a source map for each file of the library, and no bundle chunk that is never imported", () => {
     const textOf = (path: string) => readFileSync(join(installed, path), "utf8")
     const { "./package.json": _, ...entries } = manifestOf(installed).exports
     const reached = new Set(
@@ -219,7 +219,7 @@ describe("the package", () => {
     }
   })
 
-  it("loads the library from a few files, and the client without LMDB", async () => {
+  it("bundles the library into fewer than 20 files, and does not load LMDB for `sealog/client`", async () => {
     expect(packed.filter((path) => /^dist\/library\/.*\.js$/.test(path)).length).toBeLessThan(20)
     const loadsLmdb = async (entry: string) => {
       const addons = "process.report.getReport().sharedObjects"
@@ -237,7 +237,7 @@ describe("the package", () => {
     expect(Consumer.examplesIn(consumer).toSorted()).toEqual(Object.keys(Consumer.examples))
   })
 
-  it("has every program of its manual run by these tests, except the one that needs several machines", () => {
+  it("documents the output of every program in docs/embed, except the program that needs several machines", () => {
     expect(pagePrograms).toHaveLength(page.match(/^```ts/gm)!.length)
     expect(printing).toHaveLength(pagePrograms.length - 1)
     expect(clients).toHaveLength(4)
@@ -273,9 +273,9 @@ describe("the package", () => {
   })
 })
 
-describe("the package in use", () => {
+describe("the npm package, installed in another project,", () => {
   // At the same time as the examples, of which the longest ones mostly wait.
-  it.concurrent("has the same files when installed from git, and works with the versions that npm resolves", async (context) => {
+  it.concurrent("has the same files when installed from git as from the tarball, and works with the dependency versions that npm picks", async (context) => {
     const isReached = await GitInstall.reachesRegistry()
     context.skip(!isReached, "the registry of npm cannot be reached")
     const project = await GitInstall.install(folder)
@@ -305,7 +305,7 @@ describe("the package in use", () => {
   })
 
   it.concurrent.each(Object.entries(Consumer.examples))(
-    "runs its example with one command: %s",
+    "runs a bundled example, which prints the expected output: %s",
     async (name, says) => {
       const { code, stderr, stdout } = await Consumer.runExample(consumer, name)
       expect(code, stderr).toBe(0)
@@ -314,26 +314,26 @@ describe("the package in use", () => {
   )
 
   it.each(Consumer.resolutions)(
-    "type-checks where it is used, its declarations included: $moduleResolution",
+    "passes that project's type check, including its own declarations, with the module resolution $moduleResolution",
     async ({ module }) => {
       expect(await tsc(consumer, `tsconfig.${module}.json`)).toEqual(Consumer.clean)
     }
   )
 
   it.each(Object.keys(Results.projects))(
-    "type-checks a program that exports the results of the API's calls: %s",
+    "lets a program that exports values returned by Sealog's API pass the type check: %s",
     async (project) => {
       expect(await tsc(consumer, Results.write(consumer, project))).toEqual(Consumer.clean)
     }
   )
 
-  it("runs on plain Node, on LMDB", async () => {
+  it("stores and reads a key on LMDB from a plain JavaScript program", async () => {
     const { code, stderr, stdout } = await node("program.js", join(folder, "data"))
     expect(code, stderr).toBe(0)
     expect(stdout).toMatch(/^kept$/m)
   })
 
-  it("encrypts an embedded node while the program writes, and leaves no name and no value", async () => {
+  it("encrypts an embedded node while the program writes, and leaves no key name or value in plaintext on disk", async () => {
     writeFileSync(join(consumer, "self-encrypting.js"), selfEncrypting)
     const { code, stderr, stdout } = await node("self-encrypting.js")
     expect(code, stderr).toBe(0)
@@ -349,7 +349,7 @@ describe("the package in use", () => {
     expect(count).toBeGreaterThan(10_001)
   })
 
-  it("runs the first program of its README", async () => {
+  it("runs the first program of its README, which encrypts a node and finds no plaintext left", async () => {
     // The examples leave files in the consumer's `data`, which the audit would report.
     const cwd = mkdtempSync(join(folder, "readme-"))
     await run(
@@ -372,7 +372,9 @@ describe("the package in use", () => {
     )
   })
 
-  it("runs its README's program on three members, and again on two", async ({ signal }) => {
+  it("runs its README's cluster program, which confirms full encryption with all three members up, but not with only two", async ({
+    signal
+  }) => {
     const cwd = mkdtempSync(join(consumer, "members-"))
     const ports = await Effect.runPromise(keptPorts(3))
     writeFileSync(join(cwd, "kek"), Buffer.alloc(32, 1), { mode: 0o600 })
@@ -420,7 +422,7 @@ describe("the package in use", () => {
   )
 
   it.for(clients)(
-    "serves a client program from docs/embed, which prints the documented output: $printed.0",
+    "runs a node for a client program from docs/embed, which prints the documented output: $printed.0",
     async ({ name, printed }, { onTestFinished }) => {
       const data = join(folder, `served-${name}`)
       const flags = ["--data-dir", data, "--name", "n1", "--listen", "127.0.0.1:0"]

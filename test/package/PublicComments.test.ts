@@ -58,7 +58,7 @@ describe("the public API", () => {
     expect(added.toSorted()).toEqual(omissions.map(([path, name]) => `${path}: ${name}`).toSorted())
   })
 
-  it("states the true default of every setting", () => {
+  it("states the actual default of every node setting in the setting's JSDoc", () => {
     for (const [setting, value] of Object.entries(defaults)) {
       const declaration = declarations.find(({ name }) => name.endsWith(` NodeSettings.${setting}`))
       expect(declaration?.comment, setting).toContain(`Default: ${textOf(setting, value)}.`)

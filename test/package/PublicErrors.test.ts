@@ -39,8 +39,8 @@ type ProcedureFailure =
   | Client.ReplaceMemberFailure
 type MissingInClient = Exclude<ProcedureFailure["_tag"], keyof typeof Client>
 
-describe("the public module", () => {
-  it("exports the class of every failure, under its tag", () => {
+describe("the package", () => {
+  it("exports a class for every error that its API can return, named like the error's `_tag`", () => {
     const missing: [Missing | MissingInClient] extends [never]
       ? "none"
       : Missing | MissingInClient = "none"
@@ -69,7 +69,7 @@ it("`console.error` shows the message of every exported error", () => {
   expect(prototypes.filter(isSilent).map(({ name }) => name)).toEqual([])
 })
 
-it("an error prints its tag, message, stack, fields and cause, and keeps its JSON", () => {
+it("logging an exported error shows its tag, message, stack, fields and cause, while its JSON has only the tag and fields", () => {
   const cause = new Client.LockLost({ name: "job" })
   expect(format(new Client.ImportStopped({ count: 7, cause }))).toMatch(
     /^ImportStopped: the import stopped.*PublicErrors\.test.*count: 7.*LockLost: lock job is lost/s

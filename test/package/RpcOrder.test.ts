@@ -9,12 +9,12 @@ describe("sorting the RPC operations in the type declarations", () => {
   const get = 'Rpc<"Get", Struct<{\n    /** a > b */\n    key: Z | Y;\n}>, () => ">">'
   const put = 'Rpc<"Put", Z | Y>'
 
-  it("sorts each group, and changes no other union", () => {
+  it("sorts the union inside each RpcGroup type, and changes no other union", () => {
     expect(RpcOrder.sort(groupOf(put, get))).toBe(groupOf(get, put))
     expect(RpcOrder.sort(groupOf(get, put) + groupOf(put, get))).toBe(groupOf(get, put).repeat(2))
   })
 
-  it("fails for a group without a closing bracket", () => {
+  it("throws on an RpcGroup type without a closing bracket", () => {
     expect(() => RpcOrder.sort(groupOf("Rpc<"))).toThrow("without a closing bracket")
   })
 })

@@ -89,8 +89,8 @@ beforeAll(async () => {
 
 afterAll(() => rmSync(folder, { recursive: true }))
 
-describe("a second build", () => {
-  it("gives the same tarballs at another path, from another folder and in another time zone", async () => {
+describe("a second build of the npm packages", () => {
+  it("gives identical tarballs despite another checkout path, working directory and time zone", async () => {
     const again = await buildBoth(join(folder, "another place/deeper/checkout"), {
       cwd: tmpdir(),
       variables: { TZ: "Pacific/Chatham", LC_ALL: "C" }
@@ -101,7 +101,7 @@ describe("a second build", () => {
   })
 })
 
-describe("sealog-client", () => {
+describe("the npm package sealog-client", () => {
   it("has Sealog's version, and needs only Effect", () => {
     const manifest = jsonOf(client, "package.json")
     const { engines, peerDependencies, version } = jsonOf(root, "package.json")
@@ -134,7 +134,7 @@ describe("sealog-client", () => {
     expect(await runClient(clientProject, "program.ts")).toEqual(printsOneEntry)
   })
 
-  it("type-checks where it is used, its declarations included", async () => {
+  it("passes the type check of a project that imports it, including its own declarations", async () => {
     const files = ["lone-client.ts", "lone-procedures.ts"] as const
     for (const name of files) {
       const text = Consumer.lone[name].replaceAll("sealog/client", "sealog-client")
@@ -147,7 +147,7 @@ describe("sealog-client", () => {
   })
 })
 
-describe("the SBOM", () => {
+describe("the software bill of materials (SBOM)", () => {
   interface Component {
     readonly "bom-ref": string
     readonly name: string
@@ -160,7 +160,7 @@ describe("the SBOM", () => {
     componentsOf(sealog).filter(({ properties }) => properties[0]!.value === delivery)
   const namesOf = (components: ReadonlyArray<Component>) => components.map(({ name }) => name)
 
-  it("lists every package whose code is in the command, with its version and digest", () => {
+  it("lists every package that is bundled into the `sealog` command, with its version and digest", () => {
     const licensed = textOf(sealog, "dist/command/LICENSES").match(/^\S+ \d\S+(?= \(.+\)$)/gm)
     expect(delivered("bundled").map(({ name, version }) => `${name} ${version}`)).toEqual(licensed)
     // No manifest of Sealog names the last two: they come into the bundle through Effect.
@@ -177,7 +177,7 @@ describe("the SBOM", () => {
     })
   })
 
-  it("lists what npm installs on any platform, and the peers", () => {
+  it("lists the dependencies that npm installs on any platform, and the peer dependencies", () => {
     const locked = Object.entries<{ dev?: true; devOptional?: true; version: string }>(
       jsonOf(root, "package-lock.json").packages
     )
@@ -191,7 +191,7 @@ describe("the SBOM", () => {
     expect(namesOf(delivered("peer"))).toEqual(Object.keys(peerDependencies))
   })
 
-  it("lists only the peers for the client", () => {
+  it("of sealog-client lists only its peer dependencies", () => {
     expect(namesOf(componentsOf(client))).toEqual([
       "@effect/platform-node",
       "@types/node",
@@ -202,15 +202,18 @@ describe("the SBOM", () => {
   it.each([
     ["sealog", sealog],
     ["sealog-client", client]
-  ])("of %s is CycloneDX, and its graph names each component", (name, installed) => {
-    const sbom = sbomOf(installed)
-    const component = { name, version: jsonOf(root, "package.json").version }
-    expect(sbom).toMatchObject({ bomFormat: "CycloneDX", metadata: { component } })
-    expect(sbom.serialNumber).toMatch(/^urn:uuid:[\da-f]{8}(-[\da-f]{4}){3}-[\da-f]{12}$/)
-    const references = componentsOf(installed).map((component) => component["bom-ref"])
-    const used = sbom.dependencies.flatMap((edge: { dependsOn: Array<string> }) => edge.dependsOn)
-    expect([...new Set(used)].toSorted()).toEqual(references.toSorted())
-  })
+  ])(
+    "of the package %s is in CycloneDX format, and its dependency graph includes every component",
+    (name, installed) => {
+      const sbom = sbomOf(installed)
+      const component = { name, version: jsonOf(root, "package.json").version }
+      expect(sbom).toMatchObject({ bomFormat: "CycloneDX", metadata: { component } })
+      expect(sbom.serialNumber).toMatch(/^urn:uuid:[\da-f]{8}(-[\da-f]{4}){3}-[\da-f]{12}$/)
+      const references = componentsOf(installed).map((component) => component["bom-ref"])
+      const used = sbom.dependencies.flatMap((edge: { dependsOn: Array<string> }) => edge.dependsOn)
+      expect([...new Set(used)].toSorted()).toEqual(references.toSorted())
+    }
+  )
 })
 
 describe("a program that rolldown has bundled", () => {
@@ -231,12 +234,12 @@ describe("a program that rolldown has bundled", () => {
     return directory
   }
 
-  it("needs no package if it is a client", async () => {
+  it("runs without any installed package if it uses only sealog-client", async () => {
     const directory = await bundled(join(clientProject, "program.ts"))
     expect(await runClient(directory, "bundle.mjs")).toEqual(printsOneEntry)
   })
 
-  it("needs only LMDB if it embeds a node", async () => {
+  it("runs with only the lmdb package installed if it embeds a node", async () => {
     const directory = await bundled(join(nodeProject, "program.js"), ["lmdb"])
     Tarball.link(directory, "lmdb")
     const { code, stderr, stdout } = await run(directory, process.execPath, "bundle.mjs")
@@ -270,7 +273,7 @@ describe("npm", () => {
     expect(await runClient(project, "program.ts")).toEqual(printsOneEntry)
   })
 
-  it("installs sealog without a warning where LMDB's scripts are denied, and LMDB works", async (context) => {
+  it("installs sealog without a warning if LMDB's install scripts are disabled, and LMDB still works", async (context) => {
     const isReached = await GitInstall.reachesRegistry()
     context.skip(!isReached, reason)
     const allowScripts = { lmdb: false, "msgpackr-extract": false }
