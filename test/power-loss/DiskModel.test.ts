@@ -39,13 +39,13 @@ const page = (value: number, size = 1024) => Buffer.alloc(size, value)
 /** Creates the file `d/f`, and makes its name and its directory's name durable. */
 const durableFile = [mkdir("d"), open(4, "d/f"), open(5, ""), sync(5), open(6, "d"), sync(6)]
 
-describe("the model of the disk", () => {
-  it("keeps synced data in every crash image", () => {
+describe("the model of a disk that loses power", () => {
+  it("always keeps data that was synced", () => {
     const history = historyOf(...durableFile, write(4, 0, page(1)), sync(4))
     for (const content of contents(history, "d/f")) expect(content).toEqual(page(1))
   })
 
-  it("keeps what a synchronous descriptor has written, and nothing else of the file", () => {
+  it("always keeps a write through an O_DSYNC descriptor, but may lose other writes to the same file", () => {
     const synchronous = open(7, "d/f", "O_WRONLY|O_DSYNC")
     const history = historyOf(
       ...durableFile,
@@ -78,14 +78,14 @@ describe("the model of the disk", () => {
     }
   })
 
-  it("lets a later write reach the disk without an earlier one", () => {
+  it("may keep a later unsynced write and lose an earlier one", () => {
     const history = historyOf(...durableFile, write(4, 0, page(1)), write(4, 1024, page(2)))
     const versions = contents(history, "d/f") as ReadonlyArray<Buffer>
     const overtaken = versions.filter((content) => content.length === 2048 && content[0] === 0)
     expect(overtaken.some((content) => content.subarray(1024).equals(page(2)))).toBe(true)
   })
 
-  it("does not count a sync for a write that began after it, nor before it has returned", () => {
+  it("may lose a write whose fsync has not returned yet, or that began after the fsync began", () => {
     const history = historyOf(
       ...durableFile,
       write(4, 0, page(1)),
@@ -167,7 +167,7 @@ describe("the model of the disk", () => {
     for (const content of durable) expect(content).toEqual(page(2))
   })
 
-  it("records where each progress line of the traced program falls among its disk writes", () => {
+  it("records the order of the traced program's progress messages relative to its disk writes", () => {
     const history = historyOf(...durableFile, mark("one\n"), write(4, 0, page(1)), mark("two\n"))
     const at = durableFile.length
     expect(history.marks).toEqual([
@@ -184,10 +184,10 @@ describe("the model of the disk", () => {
     ],
     ["a failed sync", `1 fsync(4<${path("d/f")}>) = -1 EIO (Input/output error)`],
     [
-      "a shared map",
+      "a writable shared mmap",
       `1 mmap(NULL, 9, PROT_READ|PROT_WRITE, MAP_SHARED, 4<${path("d/f")}>, 0) = 0x7f`
     ]
-  ])("refuses an operation that it does not model: %s", (_what, line) => {
+  ])("throws on a system call that it does not model: %s", (_what, line) => {
     expect(() => historyOf(...durableFile, write(4, 0, page(1)), line)).toThrow()
   })
 })

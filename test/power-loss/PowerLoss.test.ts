@@ -10,8 +10,8 @@ import * as Campaign from "./Campaign.ts"
 import * as CrashMoment from "./CrashMoment.ts"
 import * as PlantedBug from "./PlantedBug.ts"
 
-describe("a power loss (SPEC §8, §17)", () => {
-  itTraced("loses no acknowledged write, and leaves a state that existed before", () =>
+describe("a simulated power loss on a node (SPEC §8, §17)", () => {
+  itTraced("loses no acknowledged write, and leaves the store in a state that it had earlier", () =>
     Effect.gen(function* () {
       const findings: Array<string> = []
       const report = yield* Campaign.run({
@@ -30,7 +30,7 @@ describe("a power loss (SPEC §8, §17)", () => {
   )
 })
 
-describe("a campaign of power losses", () => {
+describe("a series of simulated power losses", () => {
   const plantedBugs: ReadonlyArray<
     readonly [bug: string, kind: "acknowledgedLost" | "stateMismatches"]
   > = [
