@@ -5,7 +5,7 @@ import { expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import { keptPorts } from "../../scripts/processes/KeptPort.ts"
 
-it.effect("keptPorts never returns a port twice", () =>
+it.effect("the port allocator `keptPorts` never returns a port twice", () =>
   Effect.gen(function* () {
     const pairs = yield* Effect.forEach(Array.from({ length: 300 }), () => keptPorts(2))
     const ports = pairs.flat()

@@ -33,8 +33,8 @@ const sidesOf = (entries: Parameters<typeof LogSides.sidesOf>[1], at = marker) =
   LogSides.sidesOf("n1", entries, at)
 const findings = (...args: Parameters<typeof sidesOf>) => LogSides.findings([sidesOf(...args)])
 
-describe("a log with every entry on the correct side of the marker", () => {
-  it("has no finding, and its entries are counted", () => {
+describe("the check that a log is plaintext up to the cutover marker and encrypted after it", () => {
+  it("accepts a correct log, and counts the entries before and after the marker", () => {
     expect(sidesOf(good)).toEqual({
       ...{ nodeName: "n1", hasMarker: true, below: 2, above: 2, misplaced: [] }
     })
@@ -43,7 +43,7 @@ describe("a log with every entry on the correct side of the marker", () => {
   })
 })
 
-describe("the check of both sides of the marker reports", () => {
+describe("the check that a log is encrypted only after the cutover marker reports", () => {
   it.each([
     ["a plaintext entry above the marker", good.with(3, plain(71)), "71 is plain"],
     ["a sealed entry below the marker", good.with(1, sealed(69)), "69 is sealed"],
@@ -64,13 +64,13 @@ describe("the check of both sides of the marker reports", () => {
       good.with(3, entry(71, new Uint8Array())),
       "71 is neither"
     ]
-  ])("%s", (_what, entries, finding) => {
+  ])("a misplaced entry: %s", (_what, entries, finding) => {
     expect(findings(entries)).toEqual([
       expect.stringMatching(`^1 entries in the log of n1 are on the wrong side .*: ${finding}`)
     ])
   })
 
-  it("an entry that is sealed under another key than the marker names", () => {
+  it("an entry that is encrypted with a different DEK than the marker names", () => {
     expect(findings(good, { ...marker, raftKeyId: (keyId + 1) as KeyId })).toEqual([
       expect.stringContaining("71 is neither plain nor sealed under the raft key, 73 is neither")
     ])
@@ -83,13 +83,13 @@ describe("the check of both sides of the marker reports", () => {
   })
 })
 
-describe("a log", () => {
+describe("the check that logs are encrypted only after the cutover marker", () => {
   it.each([
     ["is compacted beyond the marker", good.slice(3)],
     ["is compacted up to the marker", good.slice(2)],
     ["ends at the marker", good.slice(0, 3)]
   ])(
-    "that %s leaves the encryption check undecided, unless another node has entries before and after the cutover marker",
+    "is undecided if a log %s, unless another node's log has entries on both sides of the marker",
     (_what, entries) => {
       expect(LogSides.undecided([sidesOf(entries)])).toHaveLength(1)
       expect(LogSides.undecided([sidesOf(entries), sidesOf(good)])).toEqual([])

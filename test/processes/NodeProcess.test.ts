@@ -18,8 +18,8 @@ const reasonOf = <A>(wait: Effect.Effect<A, NodeProcess.ProcessFailure>) =>
     return (yield* Fiber.join(waiting)).reason
   })
 
-describe("a process that never gets ready", () => {
-  it.effect("fails the wait with `is not ready`, rather than `has not ended`", () =>
+describe("waiting for the first output of a node process that prints nothing", () => {
+  it.effect("times out with an error that says `is not ready`", () =>
     Effect.gen(function* () {
       const node = yield* NodeProcess.start(["serve"], silent)
       assert.include(yield* reasonOf(node.firstLine), "is not ready after")
@@ -28,8 +28,8 @@ describe("a process that never gets ready", () => {
   )
 })
 
-describe("a process that does not end", () => {
-  it.effect("fails the wait with `has not ended`", () =>
+describe("waiting for the exit of a node process that keeps running", () => {
+  it.effect("times out with an error that says `has not ended`", () =>
     Effect.gen(function* () {
       const node = yield* NodeProcess.start(["serve"], silent)
       assert.include(yield* reasonOf(node.end), "has not ended within")

@@ -21,18 +21,21 @@ const encoders: ReadonlyArray<readonly [string, Encoding, (text: string) => Buff
   ["UTF-16BE", "UTF-16", (text) => Buffer.from(text, "utf16le").swap16()]
 ]
 
-describe("the scanner", () => {
-  it.each(encoders)("finds every fragment of a secret, encoded as %s", (_, encoding, encode) => {
-    for (let at = 0; at + 8 <= secret.length; at++) {
-      for (const before of ["", "-", "--"]) {
-        for (const after of ["", "-"]) {
-          const content = encode(`${before}${secret.slice(at, at + 8)}${after}`)
-          expect(scanner.search("text", content)).toEqual([{ secret, encoding, place: "text" }])
+describe("the scanner for leaked secrets", () => {
+  it.each(encoders)(
+    "finds any 8 consecutive characters of a secret, encoded as %s",
+    (_, encoding, encode) => {
+      for (let at = 0; at + 8 <= secret.length; at++) {
+        for (const before of ["", "-", "--"]) {
+          for (const after of ["", "-"]) {
+            const content = encode(`${before}${secret.slice(at, at + 8)}${after}`)
+            expect(scanner.search("text", content)).toEqual([{ secret, encoding, place: "text" }])
+          }
         }
+        expect(scanner.search("text", encode(`---${secret.slice(at, at + 7)}---`))).toEqual([])
       }
-      expect(scanner.search("text", encode(`---${secret.slice(at, at + 7)}---`))).toEqual([])
     }
-  })
+  )
 
   it("refuses a secret that is too short to search for", () => {
     expect(() => new Scanner(["seven77"])).toThrow(/cannot search/)
