@@ -21,9 +21,9 @@ const collect = (claims: ReadonlyArray<Claims.Claim>, minutes: number) =>
       Effect.as(TestClock.adjust("1 minute"), { line, logFile, code: 0, summary: "", output: "" })
   })
 
-describe("the proof", () => {
+describe("`npm run proof`, which checks the guarantees that Sealog claims,", () => {
   it.effect(
-    "runs the check of each claim, and its counter-check that must fail, once even if that exceeds the time budget",
+    "runs each claim's check and its planted-bug control once, even if that exceeds the time budget",
     () =>
       Effect.gen(function* () {
         for (const { claim, control, runs } of yield* collect(anywhere, 1)) {
@@ -45,7 +45,7 @@ describe("the proof", () => {
     })
   )
 
-  it.effect("does not run a claim if the machine lacks its tool", () =>
+  it.effect("skips a claim whose check needs a tool that is not installed", () =>
     Effect.gen(function* () {
       const needs = { what: "a tool", probe: ["sealog-no-such-tool"] }
       const [entry] = yield* collect([{ ...anywhere[0]!, needs }], 5)
@@ -53,7 +53,7 @@ describe("the proof", () => {
     })
   )
 
-  it("names only scripts and tests that exist, and its page has every claim", () => {
+  it("refers only to scripts and tests that exist, and has all its claims documented in proof.md", () => {
     const { scripts } = JSON.parse(readFileSync(join(root, "package.json"), "utf8"))
     const page = readFileSync(join(root, "docs/internals/proof.md"), "utf8")
     for (const { control, lineOf, name } of Claims.all) {
@@ -67,8 +67,8 @@ describe("the proof", () => {
   })
 })
 
-describe("real commands", () => {
-  it.live("a command that fails keeps its exit code and its output", () =>
+describe("`npm run proof`, with real child processes,", () => {
+  it.live("records the exit code and the output of a check that fails", () =>
     Effect.gen(function* () {
       const logFile = join(yield* TemporaryDirectory.make("proof"), "log")
       const run = yield* Runs.run(["simulate", "--nodes", "4"], logFile)
@@ -77,7 +77,7 @@ describe("real commands", () => {
     }).pipe(Effect.scoped)
   )
 
-  it("`--only known-bugs` ends with a table of that claim", async () => {
+  it("checks only one claim with `--only known-bugs`, and prints that the claim holds", async () => {
     const { code, stderr, stdout } = await ProgramRun.runSource(
       "scripts/proof.ts",
       "--only",

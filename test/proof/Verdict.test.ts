@@ -24,8 +24,8 @@ const evidence = (more: Partial<Verdict.Evidence> = {}): Verdict.Evidence => ({
   ...more
 })
 
-describe("a claim", () => {
-  it("holds if all its runs pass, and adds up their counts", () => {
+describe("a guarantee that `npm run proof` checks", () => {
+  it("is reported to hold if every run of its check passes, with the runs' counts added up", () => {
     expect(Verdict.of(evidence({ runs: [good, good] }))).toMatchObject({
       status: "holds",
       details: ["episodes 6, violations 0", "planted and found: a lost write"]
@@ -35,16 +35,16 @@ describe("a claim", () => {
   it.each([
     ["a violation, whatever the exit code", run("episodes 3, violations 1")],
     ["a bad exit code, whatever the counts", run(good.summary, { code: 1 })],
-    ["a run that was stopped", run(good.summary, { code: undefined })],
-    ["a run without work", run("episodes 0, violations 0")],
-    ["a missing count", run("episodes 3")],
-    ["a count of something else", run("episodes 3, other violations 0")]
-  ])("fails with %s, and names that run", (_, bad) => {
+    ["no exit code because it was stopped", run(good.summary, { code: undefined })],
+    ["done no work", run("episodes 0, violations 0")],
+    ["no count of violations", run("episodes 3")],
+    ["a count of violations under another name", run("episodes 3, other violations 0")]
+  ])("is reported as failed, with the run to repeat, if one run of its check has %s", (_, bad) => {
     const verdict = Verdict.of(evidence({ runs: [good, bad, good] }))
     expect(verdict).toMatchObject({ status: "FAILED", repeat: [bad] })
   })
 
-  it("quotes what its run covered, and fails if the run covered nothing", () => {
+  it("is reported with the coverage that its check printed, such as the number of kills, and fails if that is zero", () => {
     const covering = { ...claim, coverage: /kills [1-9]/ }
     const verdictOf = (output: string) =>
       Verdict.of(evidence({ claim: covering, runs: [{ ...good, output }] }))
@@ -57,12 +57,15 @@ describe("a claim", () => {
     ["fails for another reason", run("cannot start", { code: 1 })],
     ["was stopped", { ...found, code: undefined }],
     ["did not run", undefined]
-  ])("fails if its control run, which must detect a planted bug, %s", (_, control) => {
-    expect(Verdict.of(evidence({ control })).status).toBe("FAILED")
-  })
+  ])(
+    "is reported as failed if the control run, which must detect a planted bug, %s",
+    (_, control) => {
+      expect(Verdict.of(evidence({ control })).status).toBe("FAILED")
+    }
+  )
 })
 
-it("the exit code distinguishes a failed claim from a claim that was not tried", () => {
+it("`npm run proof` exits with 1 if a check failed, and otherwise with 2 if a check could not run", () => {
   const [holds, failed, untried] = [{}, { control: good }, { isPossible: false }].map((more) =>
     Verdict.of(evidence(more))
   ) as [Verdict.Verdict, Verdict.Verdict, Verdict.Verdict]
@@ -71,7 +74,7 @@ it("the exit code distinguishes a failed claim from a claim that was not tried",
   expect(codes).toEqual([0, 1, 2, 2])
 })
 
-it("the table has each claim, its result and its commands, and ends with the counts", () => {
+it("`npm run proof` prints a table with each claim, its result and the commands to repeat it, followed by the totals", () => {
   const lines = Table.text([evidence(), evidence({ control: good })]).split("\n")
   expect(lines[2]).toMatch(/^It keeps writes +│ It is tried\. +│ holds$/)
   expect(lines).toContain("  repeat: npm run -s try -- --in 'my folder'")
