@@ -22,16 +22,18 @@ const cases = [
 ]
 
 for (const { code, command, when } of cases)
-  it.effect(`as process 1, a SIGTERM ${when} ends the process`, (context) =>
-    Effect.gen(function* () {
-      const canUnshare = spawnSync("unshare", [...asProcessOne, "true"]).status === 0
-      context.skip(!canUnshare, "this machine does not allow a namespace of process ids")
-      const folder = yield* temporaryDirectory
-      mkdirSync(join(folder, "dist/command"), { recursive: true })
-      cpSync(join(root, "package.json"), join(folder, "package.json"))
-      cpSync(join(root, "scripts/build/main.js"), join(folder, "dist/main.js"))
-      writeFileSync(join(folder, "dist/command/main.js"), `if (process.pid === 1) { ${command} }`)
-      const line = [...asProcessOne, process.execPath, join(folder, "dist/main.js")]
-      expect(spawnSync("unshare", line).status).toBe(code)
-    })
+  it.effect(
+    `the sealog command running as PID 1 exits on a SIGTERM that arrives ${when}`,
+    (context) =>
+      Effect.gen(function* () {
+        const canUnshare = spawnSync("unshare", [...asProcessOne, "true"]).status === 0
+        context.skip(!canUnshare, "this machine does not allow a namespace of process ids")
+        const folder = yield* temporaryDirectory
+        mkdirSync(join(folder, "dist/command"), { recursive: true })
+        cpSync(join(root, "package.json"), join(folder, "package.json"))
+        cpSync(join(root, "scripts/build/main.js"), join(folder, "dist/main.js"))
+        writeFileSync(join(folder, "dist/command/main.js"), `if (process.pid === 1) { ${command} }`)
+        const line = [...asProcessOne, process.execPath, join(folder, "dist/main.js")]
+        expect(spawnSync("unshare", line).status).toBe(code)
+      })
   )

@@ -24,11 +24,14 @@ it.each([
     "a script that runs a command",
     `${script}; import { make } from "effect/cli/Command"; import { sleep } from "effect/Effect"; Script.runMain(make("x", {}, () => sleep(1)))`
   ]
-])("%s ignores the user's settings, and keeps the variables for tests", async (_, code) => {
-  expect(await settingsAfter(code)).toEqual(["SEALOG_TEST_LEVEL"])
-})
+])(
+  "%s unsets the user's SEALOG_ and OTEL_ environment variables, but keeps SEALOG_TEST_LEVEL",
+  async (_, code) => {
+    expect(await settingsAfter(code)).toEqual(["SEALOG_TEST_LEVEL"])
+  }
+)
 
-it("a script that asks for the user's settings keeps them", async () => {
+it("a script with `obeysUserSettings` keeps the user's SEALOG_ and OTEL_ environment variables", async () => {
   const code = `${script}; await Script.parse("x", {}, { obeysUserSettings: true })`
   expect(await settingsAfter(code)).toEqual(Object.keys(settings))
 })
