@@ -19,7 +19,7 @@ function isReached(
   })
 }
 
-it("the simulator can roll back a node's local epochs during a capability check, although no node has an epoch at the first checks", () => {
+it("the simulator injects a planned rollback of a node's local epochs during the cutover's capability check in most runs", () => {
   const programs = drawnPrograms.slice(0, 15).map((program) => {
     const fault = { kind: "oldEpochs", node: 0, millis: 300, back: 1 } as const
     return { ...program, faults: [{ atMillis: 0, step: "gate", fault }] } as const
@@ -27,7 +27,7 @@ it("the simulator can roll back a node's local epochs during a capability check,
   expect(isReached(programs, { share: 1 / 2, what: cellOf("gate", "oldEpochs") })).toBe(true)
 })
 
-it("the simulator reaches the cutover step `onMinority` to inject a planned fault, even if spare nodes can join", () => {
+it("the simulator reaches the moment when only a minority has the cutover marker in over a quarter of the runs that plan a fault there and have spare nodes", () => {
   const aims = ({ step }: Program.TimedFault) => step === "onMinority"
   const programs = drawnPrograms.filter(({ faults, spares }) => spares > 0 && faults.some(aims))
   expect(programs.length).toBeGreaterThan(5)

@@ -34,7 +34,7 @@ const shutBehindLeader = swapped(() => {
 })
 
 // Most of these runs end before the 3 s after which the node's next turn would reveal the violation.
-it("the simulator reports a barrier that stays closed on a follower, however soon the run ends", () => {
+it("the simulator reports a quiescence barrier that stays closed on a former leader, even if the simulation ends soon afterwards", () => {
   const programs = [1, 2, 3, 4, 5, 6, 7, 8].map((seed) =>
     PlantedPrograms.markerIsTruncated(Program.drawn(seed, 3))
   )

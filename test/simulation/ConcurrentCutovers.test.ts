@@ -26,8 +26,8 @@ const twoOperators = Effect.gen(function* () {
   return answers
 })
 
-describe("two cutovers at once", () => {
-  it("one cuts over, and the other is refused or finds it already active, over 300 seeds", () => {
+describe("when two callers request a cutover at the same moment,", () => {
+  it("one performs it, and the other gets CutoverInFlight or finds it already done, over 300 seeds", () => {
     for (let seed = 1; seed <= 300; seed++) {
       const program = twoOperators.pipe(Effect.provide(memoryNode({ disk: new MemoryDisk() })))
       const exit = new Sim(seed).run(program)

@@ -68,14 +68,14 @@ function restoredTwice(seed: number) {
   return { violations: findings.all, sealedCount: watch.sealedCount }
 }
 
-describe("a cluster that was stopped and copied", () => {
-  it("seals nothing under a nonce that another copy has used", () => {
+describe("two running copies of one encrypted cluster", () => {
+  it("never encrypt different data with the same DEK and nonce", () => {
     const { sealedCount, violations } = restoredTwice(1)
     expect(violations).toEqual([])
     expect(sealedCount).toBeGreaterThan(0)
   })
 
-  it("would reuse nonces for entries, values and results if nonces came from counters", () => {
+  it("are caught reusing nonces for entries, values and results if a planted bug takes nonces from counters", () => {
     const missing = new Set(["raft", "value", "result"])
     // Entry counters collide only if the same node leads both copies, which happens for one seed in three.
     for (let seed = 1; missing.size > 0 && seed <= 40; seed++) {

@@ -71,10 +71,10 @@ const interruptedAt = (sim: InterruptingSim, disk: MemoryDisk, operation: number
     return { ending, phase }
   }).pipe(Effect.provide(memoryNode({ disk })))
 
-describe("a cutover interrupted at each of its operations", () => {
+describe("a cutover whose calling fibre is interrupted, at each possible point in turn,", () => {
   // The seed stays fixed, so the same run is interrupted one operation later each time.
   it.each([1, 2, 3, 4])(
-    "always reopens the barrier, and a retry completes the cutover: seed %d",
+    "always reopens the quiescence barrier, and a retry completes the cutover: seed %d",
     (seed) => {
       const phases = { 0: 0, 1: 0, 2: 0 }
       let operation = 1

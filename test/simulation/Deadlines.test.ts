@@ -32,7 +32,7 @@ const services = Layer.mergeAll(
 type Wait = Effect.Effect<unknown, unknown, Layer.Success<typeof services> | Scope.Scope>
 
 const waits: Record<string, Wait> = {
-  "for the administration's turn": Effect.gen(function* () {
+  "for the AdminLock": Effect.gen(function* () {
     const turn = yield* AdminLock
     yield* turn.take("membership")
     yield* Effect.flip(turn.take("membership"))
@@ -40,8 +40,9 @@ const waits: Record<string, Wait> = {
   "for an election": Effect.flatMap(RetryPolicies.make, ({ duringElection }) =>
     Effect.flip(duringElection(Effect.fail(refusal)))
   ),
-  "for a batch": Effect.flatMap(RetryPolicies.make, ({ eachDuringCutover }) =>
-    eachDuringCutover(["call"], () => Effect.succeed([refusal]))
+  "for a refused batch to be accepted": Effect.flatMap(
+    RetryPolicies.make,
+    ({ eachDuringCutover }) => eachDuringCutover(["call"], () => Effect.succeed([refusal]))
   ),
   "for the renewal of a lease": Effect.flatMap(
     HeldLease.make({ ttlMillis: deadlineMillis }),
@@ -49,8 +50,8 @@ const waits: Record<string, Wait> = {
   )
 }
 
-describe("on a clock that shows fractions of a millisecond, the wait", () => {
-  it.each(Object.keys(waits))("%s ends at its deadline", (name) => {
+describe("on a simulated clock with fractional milliseconds,", () => {
+  it.each(Object.keys(waits))("the wait %s times out at its deadline despite rounding", (name) => {
     for (let seed = 1; seed <= 50; seed++) {
       const sim = new Sim(seed)
       sim.stepsMax = 10_000

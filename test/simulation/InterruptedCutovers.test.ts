@@ -27,8 +27,8 @@ const simulateTwice = (seed: number) => {
   }
 }
 
-describe("cutovers interrupted at any moment, simulated", () => {
-  it(`each caller gets a correct answer and the barrier opens, over ${seeds.length} seeds`, () => {
+describe("when the callers of simulated cutovers are interrupted at random moments,", () => {
+  it(`each caller gets a correct result and the quiescence barrier reopens, over ${seeds.length} seeds`, () => {
     const cells = new Map<Cell, number>()
     const answers = new Map<string, number>()
     for (const seed of seeds) {

@@ -59,7 +59,7 @@ const transfer = Effect.fnUntraced(function* (network: MemoryNetwork) {
 const broken = (peer: number) =>
   Exit.fail(new SnapshotTransferFailure({ peer: peer as MemberId, reason: "broken" }))
 
-it("a snapshot is delivered in whatever order the fibres run", () => {
+it("the in-memory transport delivers a whole snapshot in whatever order the fibres run", () => {
   for (let seed = 1; seed <= 10_000; seed++) {
     const exit = new Sim(seed, 4 + (seed % 20)).run(transfer(new MemoryNetwork()))
     const delivered = { taken: 3, sent: Exit.void, received: Exit.void }

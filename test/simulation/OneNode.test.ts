@@ -146,8 +146,8 @@ function simulate(seed: number) {
   return world
 }
 
-describe("one node, simulated (SPEC §19: I4, I7, I8, I9, I10)", () => {
-  it("survives kills at any moment of any phase, repeatably, over 60 seeds", () => {
+describe("a simulated single node that is killed at random moments (SPEC §19: I4, I7, I8, I9, I10)", () => {
+  it("loses no acknowledged write, reuses no nonce, and encrypts only the entries after the cutover marker, over 60 seeds", () => {
     let acknowledged = 0
     let cutOver = 0
     let sealedValues = 0

@@ -7,16 +7,19 @@ import * as Catching from "./Catching.ts"
 import { breaks } from "./PlantedBugBreaks.ts"
 import * as PlantedBugs from "./PlantedBugs.ts"
 
-describe("the simulator's planted bugs", () => {
-  it.for(Object.keys(PlantedBugs.all))("%s is caught", async (bug) => {
-    expect(await Catching.search({ bug, nodes: 3 }), `${bug} survives`).toBeDefined()
-  })
+describe("the simulator", () => {
+  it.for(Object.keys(PlantedBugs.all))(
+    "detects a violated invariant with the planted bug %s",
+    async (bug) => {
+      expect(await Catching.search({ bug, nodes: 3 }), `${bug} survives`).toBeDefined()
+    }
+  )
 
-  it("each name the invariant that they break", () => {
+  it("lists for every planted bug the invariant that the bug must violate", () => {
     expect(Object.keys(breaks).sort()).toEqual(Object.keys(PlantedBugs.all).sort())
   })
 
-  it("number at least thirty", () => {
+  it("has at least thirty planted bugs", () => {
     expect(Object.keys(PlantedBugs.all).length).toBeGreaterThanOrEqual(30)
   })
 })

@@ -47,8 +47,8 @@ function drawCommand(numbers: SeededNumbers): Command.Command {
   }
 }
 
-describe("the encryption state derived from a log prefix", () => {
-  it("equals the sidecar of a replica that has applied the prefix, over 400 logs", () => {
+describe("the encryption state that the simulator's checker computes from a log prefix", () => {
+  it("has the same DEKs and cutover index as a replica that has applied the prefix, over 400 random logs", () => {
     let cutOvers = 0
     for (let seed = 1; seed <= 400; seed++) {
       const numbers = seededNumbers(seed)

@@ -25,7 +25,10 @@ function violationOf(kind: (typeof kinds)[number], planted?: Planted.Planted) {
   return simulate({ ...program, faults }, planted).violation
 }
 
-it.each(kinds)("the simulator reports a node that does not halt after a %s", (kind) => {
-  expect(violationOf(kind)).toBeUndefined()
-  expect(violationOf(kind, neverStops)).toMatch(/^halt: n3 goes on/)
-})
+it.each(kinds)(
+  "the simulator reports a node that does not halt after a failed disk write: %s",
+  (kind) => {
+    expect(violationOf(kind)).toBeUndefined()
+    expect(violationOf(kind, neverStops)).toMatch(/^halt: n3 goes on/)
+  }
+)

@@ -17,7 +17,7 @@ it("a search for a planted bug tries 31 fibre schedules of its first seed, then 
   ])
 })
 
-it("a search for a planted bug returns the first seed and fibre schedule that match", async () => {
+it("a search for a planted bug returns the first seed and fibre schedule that reveal the bug", async () => {
   const match = await Search.find({ seed: 7 }, async ({ schedule }) => schedule >= 2)
   expect(Search.flagsOf(match!)).toBe("--seed 7 --schedule 2")
 })

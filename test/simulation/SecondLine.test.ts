@@ -75,7 +75,7 @@ function isShownBy(seed: Search.Run, bug: Planted, { refused, standsStill }: Cos
   return outcome.refused >= refused && (end === "liveness") === standsStill
 }
 
-describe("with the append guard on, a planted bug in another rule of the cutover", () => {
+describe("while AppendGuard rejects wrongly encrypted entries, a planted bug in another rule of the cutover", () => {
   it.for(Object.entries(PlantedCutoverBugs.secondLine))(
     "reduces availability, but breaks no safety invariant: %s",
     async ([name, planted]) => {
@@ -87,7 +87,7 @@ describe("with the append guard on, a planted bug in another rule of the cutover
     }
   )
 
-  it("always has an entry in the list of expected effects on availability", () => {
+  it("always has its expected loss of availability listed in this test file", () => {
     const names = Object.keys(PlantedCutoverBugs.secondLine)
     expect(Object.keys(costs).sort()).toEqual(names.sort())
   })

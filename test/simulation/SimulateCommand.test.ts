@@ -57,8 +57,8 @@ const expectNothingHidden = (lines: ReadonlyArray<string>) => {
   expect(never.filter((what) => !possible.has(what) || isReached(what))).toEqual([])
 }
 
-describe("a campaign", () => {
-  it("without violations succeeds, lists the states that it never reached, and can be resumed", () => {
+describe("`npm run simulate` over several seeds", () => {
+  it("succeeds if no invariant is violated, lists the states that it never reached, and can be resumed", () => {
     const whole = run("--seeds", "2", "--seed", "35")
     expect(whole.status).toBe(0)
     expect(countsOf(whole.lastLine)!.slice(0, 3)).toEqual([2, 0, 0])
@@ -79,7 +79,7 @@ describe("a campaign", () => {
     )
   })
 
-  it("with a violation fails, even when resumed, and prints the command that repeats it", () => {
+  it("fails if an invariant is violated, even when resumed, and prints the command that reproduces the violation", () => {
     const file = stateFile()
     const whole = run("--seeds", "2", "--seed", "1", "--bug", bug)
     expect(whole.status).toBe(1)
@@ -94,7 +94,7 @@ describe("a campaign", () => {
     expect(resumed.stdout).toBe(whole.stdout)
   })
 
-  it("refuses to resume from an invalid file or another campaign's file", () => {
+  it("refuses to resume from a progress file that is invalid or was written with other options", () => {
     const file = stateFile()
     writeFileSync(file, '{"seed":1,')
     const campaign = { seed: 1, nodes: 3, bug: undefined }
@@ -109,8 +109,8 @@ describe("a campaign", () => {
   })
 })
 
-describe("a replay of one seed", () => {
-  it("succeeds if nothing is violated, and ends with the summary line", () => {
+describe("`npm run simulate` with a single seed", () => {
+  it("succeeds if no invariant is violated, and ends with the summary line", () => {
     const { lastLine, lines, status } = run("--seed", "38")
     expect(status).toBe(0)
     expect(lines.at(-2)).toBe("nothing is violated")
@@ -132,13 +132,13 @@ describe("a replay of one seed", () => {
     expect(invariants[0]).toBe(invariants[1])
   })
 
-  it("refuses an --only index that the seed does not have", () => {
+  it("refuses --only with a fault index beyond the faults that the seed plans", () => {
     const beyond = () => Replay.replay({ seed: 38, nodes: 3, only: [999] })
     expect(beyond).toThrow(/^--only 999: the faults of this seed are 0 to \d+$/)
   })
 })
 
-describe("the report of a failure", () => {
+describe("the simulator's report of a failed seed", () => {
   const finding: Finding = {
     seed: 7,
     violation: "I1: two leaders in term 3",
@@ -151,7 +151,7 @@ describe("the report of a failure", () => {
     reads: 0
   }
 
-  it("has the violation, the command that repeats it, and the minimal faults", () => {
+  it("has the violated invariant, the command that reproduces it, and the fewest faults that cause it", () => {
     const { faults } = Program.drawn(7, 5)
     const again = "npm run -s simulate -- --seed 7 --nodes 5"
     expect(Failure.textsOf({ seed: 7, nodes: 5 }, finding)).toEqual([
@@ -165,7 +165,7 @@ describe("the report of a failure", () => {
     ])
   })
 
-  it("names a seed whose two runs differ, which also fails the campaign", () => {
+  it("names a seed that gives different results in two runs, and counts that as a failure", () => {
     const mismatch = { ...finding, violation: undefined, isMismatch: true, kept: [] }
     expect(Failure.textsOf({ seed: 7, nodes: 3 }, mismatch)).toEqual([
       "seed 7: two runs differ; again: npm run -s simulate -- --seed 7 --nodes 3"
@@ -196,7 +196,7 @@ describe("the simulator's command line", () => {
     ["--resume f --seeds 2 --planted", /--resume needs --seeds/],
     ["--bug none", /none is not a planted bug/],
     ["--planted --bug none", /none is not a planted bug/]
-  ])("refuses %s", (args, message) => {
+  ])("refuses invalid arguments: %s", (args, message) => {
     const pairs = args
       .split("--")
       .slice(1)
@@ -205,7 +205,7 @@ describe("the simulator's command line", () => {
     expect(() => Arguments.of(values)).toThrow(message)
   })
 
-  it("accepts valid flags", () => {
+  it("parses valid flags into the options for replaying a seed or searching for a planted bug", () => {
     expect(Arguments.of({ seed: "4", schedule: "2", only: "0,3" })).toEqual({
       _tag: "Replay",
       options: { seed: 4, schedule: 2, nodes: 3, bug: undefined, only: [0, 3] }

@@ -11,7 +11,7 @@ const makeNetwork = () => {
   return new SimulatedNetwork(new MemoryNetwork(), { nameOf, node, sim: new Sim(1) })
 }
 
-it("ending a partition after the network was healed does not undo a newer partition", () => {
+it("in the simulated network, ending a partition that was already healed does not undo a newer partition", () => {
   const network = makeNetwork()
   const join = network.isolate(1)
   network.heal(["n3"])

@@ -56,13 +56,13 @@ const portions = Array.from({ length: Math.ceil(seedsOfThree.length / portionSiz
 
 describe("a simulated cluster", () => {
   it.each(portions)(
-    "of three keeps every invariant under any fault: portion $number",
+    "of three nodes keeps every invariant under random faults: batch $number of the seeds",
     async (portion) => {
       expect(violations(3, await portion.run())).toEqual([])
     }
   )
 
-  it("of three covers the expected kinds of fault, cutover steps and states across all its seeds", async () => {
+  it("of three nodes reaches the expected kinds of fault, cutover steps and states across all its seeds", async () => {
     const findings: Array<Finding> = []
     for (const portion of portions) findings.push(...(await portion.run()))
     expect(findings.map(({ seed }) => seed)).toEqual(seedsOfThree)
@@ -102,11 +102,11 @@ describe("a simulated cluster", () => {
     }
   })
 
-  it("of five keeps every invariant under any fault", async () => {
+  it("of five nodes keeps every invariant under random faults", async () => {
     expect(violations(5, await run(5, seedsOfFive))).toEqual([])
   })
 
-  it("is a function of its seed", () => {
+  it("runs identically for the same seed, and differently for another seed", () => {
     for (const seed of [3, 5, 21]) {
       const program = Program.drawn(seed, 3)
       expect(simulate(program).traceHash).toBe(simulate(program).traceHash)
@@ -117,8 +117,8 @@ describe("a simulated cluster", () => {
   })
 })
 
-describe("a failing program", () => {
-  it("is reduced to only the injected faults that cause its violation, within 60 attempts", () => {
+describe("shrinking the list of injected faults of a failed simulation", () => {
+  it("keeps only the faults that cause the violation, within 60 attempts", () => {
     const program = Program.drawn(7, 3)
     const matter = [1, 4].map((at) => program.faults[at]!)
     let tries = 0
@@ -132,7 +132,7 @@ describe("a failing program", () => {
     expect(Shrink.only(program, kept).faults).toEqual(matter)
   })
 
-  it("is never reduced to a set of faults that violates a different invariant", () => {
+  it("never returns faults that violate a different invariant than the original failure", () => {
     const program = Program.drawn(7, 3)
     const matters = program.faults[3]!
     const violationOf = ({ faults }: Program.Program) =>
@@ -142,7 +142,7 @@ describe("a failing program", () => {
   })
 })
 
-it("the seeds that follow those of `SomeSeeds.test.ts` keep every invariant", async () => {
+it("a simulated cluster of three nodes keeps every invariant and acknowledges writes under random faults, over 30 further seeds", async () => {
   const seeds = Array.from({ length: 30 }, (_, at) => first + 1_010 + at)
   const findings = await run(3, seeds)
   expect(violations(3, findings)).toEqual([])

@@ -9,7 +9,7 @@ import { run, violations } from "./SeedRuns.ts"
 const first = Number(process.env.SIMULATION_SEED ?? 1_001)
 const seeds = Array.from({ length: 10 }, (_, at) => first + at)
 
-it("a simulated cluster of three keeps every invariant, whatever is done to it", async () => {
+it("a simulated cluster of three nodes keeps every invariant and acknowledges writes under random faults, over 10 seeds", async () => {
   const findings = await run(3, seeds)
   expect(violations(3, findings)).toEqual([])
   expect(findings.every(({ acknowledged }) => acknowledged > 0)).toBe(true)

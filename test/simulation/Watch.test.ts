@@ -64,12 +64,12 @@ function deposeLeader(replacing: Entry) {
   return findings.violation
 }
 
-describe("a leader that steps down and accepts its successor's committed entry in the same round", () => {
-  it("causes no violation, because the simulator checks the entry in its memory, not the outdated entry on its disk", () => {
+describe("the simulator's check that committed entries never change (I3), on a deposed leader whose disk still has an overwritten entry,", () => {
+  it("reports nothing if the node has the committed entry in memory", () => {
     expect(deposeLeader(entry(2, 2, "of term 2"))).toBeUndefined()
   })
 
-  it("violates I3 (committed entries never change) if the entry in its memory differs from the committed entry", () => {
+  it("reports a violation if the entry in the node's memory also differs from the committed entry", () => {
     expect(deposeLeader(entry(2, 2, "another one"))).toMatch(/^I3: 2 is committed in term 2 at n1/)
   })
 })

@@ -78,16 +78,16 @@ const twoCommits: typeof NodeMemory.stores = (options) => {
 /** An append holds the members of the founding, but not all of its entries. */
 const smallAppends: MakeCore = (options) => Raft.make({ ...options, messageBytesMax: 400 })
 
-describe("the founding of a sealed cluster", () => {
+describe("the founding of a cluster that is encrypted from the start", () => {
   it("never leaves a node's log with only some of the founding entries", () => {
     expect(partlyFounded({})).toEqual([])
   })
 
-  it("is left partial by a planted bug that writes it in two commits", () => {
+  it("is caught with only some founding entries in the founder's log if a planted bug writes them in two disk commits", () => {
     expect(partlyFounded({ stores: twoCommits })).toEqual(["n1"])
   })
 
-  it("is left partial by a planted bug that sends it in two appends", () => {
+  it("is caught with only some founding entries in the followers' logs if a planted bug sends them in two appends", () => {
     expect(partlyFounded({ makeCore: smallAppends })).toEqual(["n2", "n3"])
   })
 })

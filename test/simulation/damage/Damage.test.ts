@@ -3,7 +3,7 @@ import { expect, it } from "vitest"
 import { StoryThread } from "../story/StoryThread.ts"
 import { stories } from "./Stories.ts"
 
-it("every simulated scenario of damaged data ends with healthy members", async ({
+it("a simulated cluster ends with healthy members in every scenario of corrupted stored data", async ({
   onTestFinished
 }) => {
   const thread = new StoryThread({ parts: ["damage"] })

@@ -2,7 +2,9 @@
 import { expect, it } from "vitest"
 import { StoryThread } from "../story/StoryThread.ts"
 
-it("keys expire on time under wrong clocks and other faults", async ({ onTestFinished }) => {
+it("in a simulated cluster, keys with a TTL expire neither early nor late despite wrong clocks and other faults", async ({
+  onTestFinished
+}) => {
   const thread = new StoryThread({ parts: ["expiry"] })
   onTestFinished(() => thread.end())
   expect(await thread.reachedBy(6)).toEqual(

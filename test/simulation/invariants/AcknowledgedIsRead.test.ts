@@ -17,7 +17,7 @@ function makeChecker() {
 
 const isWrong = { violation: expect.stringMatching(/^I10: /) }
 
-describe("the read checker, for acknowledged writes,", () => {
+describe("the simulator's check that reads see acknowledged writes", () => {
   it("accepts a read of the latest write, or of a missing key before any write", () => {
     const { findings, read, written } = makeChecker()
     read(0)
@@ -37,14 +37,14 @@ describe("the read checker, for acknowledged writes,", () => {
     expect(findings).toMatchObject(isWrong)
   })
 
-  it("reports a missing key", () => {
+  it("reports a read that finds no key after an acknowledged write", () => {
     const { findings, read, written } = makeChecker()
     written("acknowledged")
     read(0)
     expect(findings).toMatchObject(isWrong)
   })
 
-  it("accepts an older value for a read that began before the acknowledgement", () => {
+  it("accepts the old value from a read that began before the newer write was acknowledged", () => {
     const { findings, reads, written } = makeChecker()
     written("acknowledged")
     const early = reads.begin(key)
@@ -53,7 +53,7 @@ describe("the read checker, for acknowledged writes,", () => {
     expect(findings.violation).toBeUndefined()
   })
 
-  it("reports an older value after a newer value was read", () => {
+  it("reports a read of an older value after a newer value was read", () => {
     const { findings, read, written } = makeChecker()
     written("acknowledged")
     written("open")
@@ -63,14 +63,14 @@ describe("the read checker, for acknowledged writes,", () => {
   })
 })
 
-describe("the read checker", () => {
+describe("the simulator's check of reads", () => {
   it("reports a value that no client wrote", () => {
     const { findings, read } = makeChecker()
     read(1)
     expect(findings).toMatchObject(isWrong)
   })
 
-  it("reports a refused write that is read, before or after the refusal", () => {
+  it("reports a read that returns the value of a refused write, before or after the refusal", () => {
     const after = makeChecker()
     after.written("failed")
     after.read(1)
@@ -84,8 +84,8 @@ describe("the read checker", () => {
   })
 })
 
-describe("a write with an unknown outcome", () => {
-  it("may take effect late, and overwrite a later write", () => {
+describe("the simulator's check of reads, given a write with an unknown outcome,", () => {
+  it("allows that write to take effect late, and to overwrite a later write", () => {
     const { findings, read, written } = makeChecker()
     written("open")
     written("acknowledged")
@@ -95,7 +95,7 @@ describe("a write with an unknown outcome", () => {
     expect(findings.violation).toBeUndefined()
   })
 
-  it("must not reappear after an acknowledged write has overwritten it", () => {
+  it("reports its value if it reappears after an acknowledged write has overwritten it", () => {
     const { findings, read, written } = makeChecker()
     written("open")
     read(1)
@@ -104,7 +104,7 @@ describe("a write with an unknown outcome", () => {
     expect(findings).toMatchObject(isWrong)
   })
 
-  it("must not reappear after the write that overwrote it was read", () => {
+  it("reports its value if it reappears after a read has shown it to be overwritten", () => {
     const { findings, read, written } = makeChecker()
     written("open")
     written("open")
@@ -115,7 +115,7 @@ describe("a write with an unknown outcome", () => {
     expect(findings).toMatchObject(isWrong)
   })
 
-  it("permanently replaces an acknowledged write if it is read after that write", () => {
+  it("reports an acknowledged value that reappears after a read has shown that this write replaced it", () => {
     const { findings, read, written } = makeChecker()
     written("open")
     written("acknowledged")
@@ -125,7 +125,7 @@ describe("a write with an unknown outcome", () => {
     expect(findings).toMatchObject(isWrong)
   })
 
-  it("may take effect between a later write and that write's answer", () => {
+  it("accepts reads of its value both before and after a later write is acknowledged", () => {
     const { findings, read, reads, written } = makeChecker()
     written("open")
     const later = reads.next(key)
@@ -136,7 +136,7 @@ describe("a write with an unknown outcome", () => {
     expect(findings.violation).toBeUndefined()
   })
 
-  it("may still be returned to a read that began before it was overwritten", () => {
+  it("accepts its value from a read that began before the value was overwritten", () => {
     const { findings, read, reads, written } = makeChecker()
     written("open")
     written("open")

@@ -36,8 +36,8 @@ const noopWatch = {
   stateReplaced: () => {}
 }
 
-describe("Raft", () => {
-  it("I1: a term has one leader", () => {
+describe("the simulator's checks of Raft invariants", () => {
+  it("report two leaders in one term (I1)", () => {
     const findings = none()
     const leaders = new OneLeaderPerTerm(findings)
     shows("I1", {
@@ -51,7 +51,7 @@ describe("Raft", () => {
     })
   })
 
-  it("I2: entries with the same index and term are equal on every node", () => {
+  it("report different entries with the same index and term on two nodes (I2)", () => {
     const findings = none()
     const logs = new LogsMatch(findings)
     shows("I2", {
@@ -66,7 +66,7 @@ describe("Raft", () => {
     })
   })
 
-  it("I2: equal entries have equal predecessors, even if the predecessor was unknown at first", () => {
+  it("report equal entries with different preceding entries, even if the preceding entry was unknown at first (I2)", () => {
     const findings = none()
     const logs = new LogsMatch(findings)
     shows("I2", {
@@ -80,7 +80,7 @@ describe("Raft", () => {
     })
   })
 
-  it("I3: what is committed never changes", () => {
+  it("report two different entries that are committed at the same index (I3)", () => {
     const findings = none()
     const committed = new CommittedStays(findings)
     shows("I3", {
@@ -93,7 +93,7 @@ describe("Raft", () => {
     })
   })
 
-  it("I3: a disk never loses a committed entry that its state does not cover", () => {
+  it("report a log that loses a committed entry which the node's stored state does not include yet (I3)", () => {
     const findings = none()
     const committed = new CommittedStays(findings)
     shows("I3", {
@@ -107,7 +107,7 @@ describe("Raft", () => {
     })
   })
 
-  it("I4: a committed entry is durable on a majority of both the old and the new voters", () => {
+  it("report a committed entry that is not durable on a majority of both the old and the new voters (I4)", () => {
     const findings = none()
     const durable = new DurableOnQuorum(findings)
     const id = (member: number) => member as MemberId
@@ -129,8 +129,8 @@ describe("Raft", () => {
   })
 })
 
-describe("the state", () => {
-  it("I5: what is applied is committed", () => {
+describe("the simulator's checks of the state machine", () => {
+  it("report a node that applies an uncommitted entry (I5)", () => {
     const findings = none()
     const committed = new CommittedStays(findings)
     const applied = new AppliedInOrder(findings, committed)
@@ -147,7 +147,7 @@ describe("the state", () => {
     })
   })
 
-  it("I5: an applied entry has the committed term, and the applied index never falls", () => {
+  it("report an applied entry whose term differs from the committed entry's, and an applied index that falls (I5)", () => {
     for (const [index, term] of [
       [2, 3],
       [1, 1]
@@ -166,7 +166,7 @@ describe("the state", () => {
     }
   })
 
-  it("I6: states with the same applied index are equal", () => {
+  it("report two nodes with different states at the same applied index (I6)", () => {
     const findings = none()
     const states = new EqualStates(findings)
     const put = (disk: SimulatedDisk, text: string, index: number) => {
@@ -192,7 +192,7 @@ describe("the state", () => {
     })
   })
 
-  it("the exactly-once check reports a write that is seen with two different revisions", () => {
+  it("report a write as applied twice if it is seen with two different revisions", () => {
     const findings = none()
     const once = new AppliedOnce(findings)
     shows("once", {
@@ -206,7 +206,7 @@ describe("the state", () => {
     })
   })
 
-  it("linearizable: clients see the results that a single store would return", async () => {
+  it("report a read of an overwritten value as not linearizable", async () => {
     const findings = none()
     let now = 0
     const history = new Linearizable(findings, () => now)
@@ -236,8 +236,8 @@ describe("the state", () => {
   })
 })
 
-describe("encryption", () => {
-  it("I9: the check reports a nonce that encrypts two different contents under one data key", () => {
+describe("the simulator's checks of encryption", () => {
+  it("report a nonce that encrypts two different contents under one data key (I9)", () => {
     const findings = none()
     const nonces = new NoncesOnce(findings)
     const envelope = (nonce: number, text: string) =>
@@ -254,7 +254,7 @@ describe("encryption", () => {
     })
   })
 
-  it("I11: the barrier is closed only during a cutover, and opens in time once the faults end", () => {
+  it("report a quiescence barrier that is closed outside a cutover, or for too long after the faults end (I11)", () => {
     for (const [isRunning, later] of [
       [false, 1],
       [true, closedMillisMax + 1]
@@ -280,7 +280,7 @@ describe("encryption", () => {
     }
   })
 
-  it("gate: the capability check never passes while a member cannot take part", async () => {
+  it("report a cutover's capability check that passes although a member is down", async () => {
     const findings = none()
     let unable = new Map<string, string>()
     const gate = new GateKeepsOut({
@@ -308,7 +308,7 @@ describe("encryption", () => {
     expect(findings.violation).toMatch(/^gate: n2 /)
   })
 
-  it("cutover: every caller gets the same cutover index", () => {
+  it("report two callers of the cutover that get different cutover indexes", () => {
     const world = new World(Program.drawn(1, 3), Planted.none)
     const operators = new Operators(world)
     shows("cutover", {

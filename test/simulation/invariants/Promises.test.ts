@@ -11,8 +11,8 @@ import { LeasesKept } from "./LeasesKept.ts"
 import { OneHolder } from "./OneHolder.ts"
 import { none, shows } from "./Shown.ts"
 
-describe("the guarantees to clients", () => {
-  it("watch: every watcher receives each revision once, complete and identical", () => {
+describe("the simulator's checks of watches, leases and locks", () => {
+  it("report a watcher that misses a change, receives a revision twice, or receives different changes than another watcher", () => {
     const put = (key: string, value: string) => ({
       _tag: "Put" as const,
       ...{ key: Buffer.from(key), value: Buffer.from(value), createRevision: 1 as Revision }
@@ -56,7 +56,7 @@ describe("the guarantees to clients", () => {
     }
   })
 
-  it("lease: a key exists for the promised time, and not after its lease ends", () => {
+  it("report a leased key that disappears before its lease expires, or still exists after the lease is revoked", () => {
     for (const isRevoked of [true, false]) {
       const findings = none()
       const leases = new LeasesKept(findings)
@@ -75,7 +75,7 @@ describe("the guarantees to clients", () => {
     }
   })
 
-  it("lock: there is one holder at a time, and fencing numbers rise", () => {
+  it("report two simultaneous holders of a lock, and a fencing number that falls", () => {
     for (const isHeld of [true, false]) {
       const findings = none()
       const checker = new OneHolder(findings)

@@ -50,27 +50,35 @@ function withChecksums(id: string, row: Buffer): Buffer {
 }
 
 const damages: ReadonlyArray<readonly [what: string, damage: Damage, finding: RegExp]> = [
-  ["a name without its row", ({ kv }, [id]) => kv.set(id!, undefined), /kv\/.*\(missing\)/],
-  ["a row without a name", ({ kv }, [id]) => kv.set("orphan", kv.get(id!)), /every row of kv/],
   [
-    "a node outside the tree",
+    "a key name without a stored value",
+    ({ kv }, [id]) => kv.set(id!, undefined),
+    /kv\/.*\(missing\)/
+  ],
+  [
+    "a stored value without a key name",
+    ({ kv }, [id]) => kv.set("orphan", kv.get(id!)),
+    /every row of kv/
+  ],
+  [
+    "an unreachable node of the name tree",
     ({ names }) => names.set("orphan", names.get("\0".repeat(6))),
     /every row of names/
   ],
   [
-    "a name with the row of another key",
+    "a key name with the stored value of another key",
     ({ kv }, [first, second]) => kv.set(first!, withChecksums(first!, kv.get(second!)!)),
     /disagree about the revision/
   ],
   [
-    "a row that differs from the logical table",
+    "a stored value that differs from the value written",
     ({ kv }, [id]) => kv.set(id!, withChecksums(id!, Buffer.concat([kv.get(id!)!, Buffer.of(0)]))),
     /other rows of kv/
   ]
 ]
 
-describe("the checker of sealed names", () => {
-  it.for(damages)("reports %s", ([, damage, finding]) => {
+describe("the simulator's check of a state file with encrypted key names", () => {
+  it.for(damages)("reports an inconsistency: %s", ([, damage, finding]) => {
     const { disk, findings } = sealedDisk()
     const tables = disk.state.durableSealedTables
     const ids = tables.kv.range({}).map(({ key }) => keyText(key))
@@ -85,7 +93,7 @@ describe("the checker of sealed names", () => {
     expect(findings.violation).toMatch(finding)
   })
 
-  it("finds any 8 consecutive bytes of a name, and no fewer", () => {
+  it("counts any 8 consecutive bytes of a key name as leaked plaintext, but not 7 bytes", () => {
     const windows = new NameWindows()
     windows.add("customer/ada")
     const isIn = (text: string) => windows.isIn(Buffer.from(text))
@@ -94,7 +102,7 @@ describe("the checker of sealed names", () => {
   })
 })
 
-it("I9: the check reports a nonce that encrypts two contents in one sealed file, but allows it in files with different salts", () => {
+it("the simulator reports a nonce that encrypts two contents in one sealed file, but allows it in files with different salts (I9)", () => {
   const findings = none()
   const nonces = new NoncesOnce(findings)
   const envelopeOf = (tag: number) => Buffer.concat([Buffer.alloc(18, 1), Buffer.alloc(16, tag)])

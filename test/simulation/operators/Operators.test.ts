@@ -45,7 +45,7 @@ it("administrative procedures report correct results in each hand-written fault 
   for (const seed of Directed.seeds) await operators.reachedBy(seed)
 })
 
-it("purge and compact do what they report, even if the leader dies at any step", async () => {
+it("a simulated purge or compaction removes the data that it reports as removed, even if the leader is killed at any step", async () => {
   for (const [at, step] of Erasure.steps.entries())
     await expectReached(purges, `leader killed at ${step}`, { seed: at, seedsMax: 1 })
 })

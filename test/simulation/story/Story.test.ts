@@ -21,7 +21,7 @@ it("simulated clusters of one, three and five nodes keep every invariant, with a
   )
 })
 
-it("a simulation of many seeds reports procedures that never completed only if it has 200 seeds or more", () => {
+it("the simulator reports an administrative procedure that completed in none of its runs, but only after 200 seeds or more", () => {
   const reached = new Map([["purge", 1]])
   expect(missingOf({ seeds: 200, parts: ["purge"] }, reached)).toEqual(["compact"])
   expect(missingOf({ seeds: 200 }, reached)).toContain("removeSlot")
