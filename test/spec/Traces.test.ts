@@ -44,26 +44,26 @@ const openBarrier = (
 ): Machine.Transition => ({ state, actions: [...before, { _tag: "OpenBarrier" }] })
 
 const planted: Record<string, Planted> = {
-  "no append guard": withDriverPatch(({ guard }) => {
+  "AppendGuard admits every entry": withDriverPatch(({ guard }) => {
     guard.letsIn = () => true
   }),
-  "the guard remembers a marker that was truncated": withDriverPatch(({ guard }) => {
+  "AppendGuard remembers a truncated cutover marker": withDriverPatch(({ guard }) => {
     guard.truncated = () => {}
   }),
-  "the guard overlooks markers that came from another leader": withDriverPatch(({ guard }) => {
+  "AppendGuard ignores another leader's cutover marker": withDriverPatch(({ guard }) => {
     guard.appended = () => {}
   }),
-  "a stale marker goes on to count": withDriverPatch(({ guard }) => {
+  "AppendGuard still counts a stale cutover marker": withDriverPatch(({ guard }) => {
     guard.applied = () => {}
   }),
-  "intake before the leader's noop is applied": withDriverPatch((driver) => {
+  "a leader accepts proposals before its noop is applied": withDriverPatch((driver) => {
     driver.intake = () => {
       const { isLeader, term } = driver.leadership
       if (isLeader) return { _tag: "Open", term }
       return Driver.prototype.intake.call(driver)
     }
   }),
-  "a proposal is taken in another term than it was admitted in": withDriverPatch((driver) => {
+  "a proposal is appended in a later term than it was admitted in": withDriverPatch((driver) => {
     driver.accept = (input: Input) => {
       const term = driver.leadership.term as Term
       Driver.prototype.accept.call(
@@ -72,16 +72,16 @@ const planted: Record<string, Planted> = {
       )
     }
   }),
-  "the flag is set by the leader only": {
+  "the wrap flag is set by the leader only": {
     ...sound,
     setsFlag: (node, cause) => cause !== "markerApplied" || node.leads
   },
-  "the flag is not set at start-up": { ...sound, setsFlag: (_, cause) => cause !== "startUp" },
-  "the flag is not set by a snapshot": {
+  "the wrap flag is not set at start-up": { ...sound, setsFlag: (_, cause) => cause !== "startUp" },
+  "the wrap flag is not set by a snapshot": {
     ...sound,
     setsFlag: (_, cause) => cause !== "snapshotInstalled"
   },
-  "the flag is set when the marker is appended": withTransition((state, event) => {
+  "the wrap flag is set when the marker is appended": withTransition((state, event) => {
     const { actions, ...next } = Machine.transition(state, event)
     if (event._tag !== "MarkerAppended") return undefined
     return { ...next, actions: [{ _tag: "SetWrapFlag" }, ...actions] }
@@ -89,7 +89,7 @@ const planted: Record<string, Planted> = {
   "the barrier opens when the marker is appended": withTransition((_, event) =>
     event._tag === "MarkerAppended" ? openBarrier(Machine.idle) : undefined
   ),
-  "a stale marker sets the flag": withTransition((state, event) =>
+  "a stale marker sets the wrap flag": withTransition((state, event) =>
     event._tag === "MarkerApplied" && event.outcome._tag === "Stale" && state._tag === "Appended"
       ? openBarrier(Machine.idle, { _tag: "SetWrapFlag" })
       : undefined
@@ -99,7 +99,7 @@ const planted: Record<string, Planted> = {
       ? { state, actions: [] }
       : undefined
   ),
-  "the term that is left leaves the barrier shut": withTransition((state, event) =>
+  "the barrier stays closed after the leader's term ends": withTransition((state, event) =>
     event._tag === "TermLeft" ? { state, actions: [] } : undefined
   ),
   "a refused marker leaves the barrier shut": withTransition((state, event) =>
@@ -107,24 +107,27 @@ const planted: Record<string, Planted> = {
   )
 }
 
-describe("traces of the model", () => {
+describe("the recorded traces of the cutover's Quint model", () => {
   it.each(traces.map((trace) => [trace.name, trace] as const))(
-    "are followed by the implementation: %s",
+    "give the same node states when they are replayed on the implementation: %s",
     (_, trace) => {
       assert.strictEqual(departureFrom(trace), undefined)
     }
   )
 
-  it("round-trip through their text format, and cover every move", () => {
+  it("round-trip through their text format, and cover every action of the model", () => {
     assert.strictEqual(`${traces.map(ModelTrace.format).join("\n")}\n`, text)
     const names = new Set(traces.flatMap(({ steps }) => steps.map(({ move: { name } }) => name)))
     assert.deepStrictEqual([...names].sort(), moves)
   })
 
-  it.each(Object.entries(planted))("catch a planted bug: %s", (_, bug) => {
-    const departures = traces.filter((trace) => departureFrom(trace, bug) !== undefined)
-    assert.isAbove(departures.length, 0)
-  })
+  it.each(Object.entries(planted))(
+    "diverge from an implementation that has a planted bug: %s",
+    (_, bug) => {
+      const departures = traces.filter((trace) => departureFrom(trace, bug) !== undefined)
+      assert.isAbove(departures.length, 0)
+    }
+  )
 })
 
 const moves = [

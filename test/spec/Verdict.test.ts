@@ -35,13 +35,13 @@ const failed = (lastLine: string) => ({ lastLine, exitCode: 1 })
 const allCaught = "safe 1000 traces, gaps 2 of 2 caught"
 const halfHeld = "safe 500 traces, gaps 2 of 2 caught"
 
-describe("a run of the model", () => {
-  it("succeeds if every check passes and every required situation is reached", () => {
+describe("the check of the cutover's Quint model (`npm run spec`)", () => {
+  it("succeeds if the correct protocol variants keep their invariants and every deliberately broken variant is caught", () => {
     assert.deepStrictEqual(verdictWith({}), { lastLine: allCaught, exitCode: 0 })
   })
 
   it.each(["holds", "failed"] as const)(
-    "fails if a variant with a missing rule is not caught: %s",
+    "fails if Quint finds no violation in a protocol variant that lacks a safety rule: verdict %s",
     (verdict) => {
       assert.deepStrictEqual(
         verdictWith({ gaps: [gap, { ...gap, verdict }] }),
@@ -51,7 +51,7 @@ describe("a run of the model", () => {
   )
 
   it.each(["breaks", "failed"] as const)(
-    "fails if a safe variant has the verdict %s",
+    "fails if Quint does not confirm a protocol variant that should be safe: verdict %s",
     (verdict) => {
       assert.deepStrictEqual(
         verdictWith({ safes: [safe, { ...other, verdict }] }),
@@ -63,14 +63,14 @@ describe("a run of the model", () => {
   it.each([
     ["a trace that ended early", { shortest: 49 }],
     ["no trace", { traceCount: 0 }]
-  ])("fails with %s", (_, change) => {
+  ])("fails if a protocol variant that should be safe was explored too little: %s", (_, change) => {
     assert.deepStrictEqual(
       verdictWith({ safes: [safe, { ...other, ...change }] }),
       failed(halfHeld)
     )
   })
 
-  it("fails if no safe variant of the protocol reaches one of the required situations", () => {
+  it("fails if no safe protocol variant reaches a situation that must be covered, such as a truncated cutover marker", () => {
     const witnessed = reached(7, [...Verdict.witnessesOfWholeProtocol])
     const safes = [safe, other].map((variant) => ({ ...variant, witnessed }))
     assert.deepStrictEqual(verdictWith({ safes }), failed(allCaught))
@@ -78,7 +78,7 @@ describe("a run of the model", () => {
   })
 
   it.each(Verdict.witnessesOfWholeProtocol)(
-    "fails if the complete protocol never reaches the situation %s, even if another variant does",
+    "fails if the protocol with all safety rules never reaches the required situation %s, even if another variant does",
     (name) => {
       const witnessed = reached(
         7,
@@ -91,23 +91,26 @@ describe("a run of the model", () => {
     }
   )
 
-  it("fails if the complete protocol is not among the checked variants", () => {
+  it("fails if the protocol with all safety rules is not among the checked variants", () => {
     assert.deepStrictEqual(verdictWith({ safes: [other] }), failed(halfHeld))
   })
 
-  it("fails if no variant turns a rule off, or if the implementation departs from a trace", () => {
+  it("fails if some safety rule is disabled in no protocol variant, or if the implementation diverges from a trace of the model", () => {
     assert.deepStrictEqual(verdictWith({ neverOff: ["Drain"] }), failed(allCaught))
     const withDeparture = [{ ...followed, departureCount: 1 }]
     assert.deepStrictEqual(verdictWith({ followed: withDeparture }), failed(allCaught))
   })
 
-  it.each(["safes", "gaps", "followed"] as const)("fails with no %s at all", (which) => {
-    assert.strictEqual(verdictWith({ [which]: [] }).exitCode, 1)
-  })
+  it.each(["safes", "gaps", "followed"] as const)(
+    "fails if one of its lists of results is empty: %s",
+    (which) => {
+      assert.strictEqual(verdictWith({ [which]: [] }).exitCode, 1)
+    }
+  )
 })
 
-describe("a seed", () => {
-  it("is mapped far enough from the next seed that their runs share no random numbers", () => {
+describe("consecutive seeds of `npm run spec`", () => {
+  it("map to Quint seeds so far apart that their runs share no random numbers", () => {
     const drawsMax = 2n ** 31n
     for (const seed of [1n, 2n, 3n]) {
       const [here, next] = [seed, seed + 1n].map((each) => Quint.farApart(String(each)))
@@ -116,8 +119,8 @@ describe("a seed", () => {
   })
 })
 
-describe("Quint's output for a safe variant", () => {
-  it("is parsed into a verdict and witness counts", () => {
+describe("Quint's output for a protocol variant that should be safe", () => {
+  it("is parsed into a verdict and the number of traces that reached each required situation", () => {
     const text = [
       "[ok] No violation found (39098ms at 13 traces/second).",
       "Trace length statistics: max=51, min=51, average=51.00",
