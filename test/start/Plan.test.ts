@@ -4,7 +4,7 @@ import * as Plan from "../../scripts/start/Plan.ts"
 import * as ReadableLine from "../../scripts/start/ReadableLine.ts"
 import * as Restart from "../../scripts/start/Restart.ts"
 
-describe("the plan of `npm start`", () => {
+describe("the local cluster that `npm start` configures", () => {
   it("has three nodes with separate ports and directories, and one bootstrap list", () => {
     const plan = Plan.planOf({ beginsInPlaintext: false, port: 7070, directory: "data" })
     const addresses = plan.nodes.flatMap(({ clients, metrics, peers }) => [clients, metrics, peers])
@@ -23,7 +23,7 @@ describe("the plan of `npm start`", () => {
   })
 })
 
-describe("a node that has ended", () => {
+describe("a node that exits under `npm start`", () => {
   it("is restarted after a kill or a crash, with a growing but bounded delay", () => {
     const pauses = [1, 2, 3, 4, 5, 6, 60].map((quickEnds) => {
       const decision = Restart.decide({ code: null, signal: "SIGKILL" }, quickEnds)
@@ -35,15 +35,15 @@ describe("a node that has ended", () => {
     assert.strictEqual(Restart.decide({ code: 134, signal: null }, 1)._tag, "Again")
   })
 
-  it("is left alone when it has refused to start, or halted", () => {
+  it("is not restarted if it refused to start or halted", () => {
     for (const code of [1, 70]) {
       assert.strictEqual(Restart.decide({ code, signal: null }, 1)._tag, "Leave")
     }
   })
 })
 
-describe("a line of a node's log", () => {
-  it("is shown as its time, its message and its informative fields", () => {
+describe("a line of a node's diagnostic output under `npm start`", () => {
+  it("is shown as its time, message and event-specific fields instead of as JSON", () => {
     const line = (level: string, annotations: object) =>
       JSON.stringify({
         message: "became leader",

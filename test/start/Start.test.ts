@@ -97,7 +97,7 @@ const processOf = (directory: string): number => {
 
 describe("npm start", () => {
   it.live(
-    "runs three nodes, restarts a killed node, stops all, and starts empty with --reset",
+    "runs three nodes, restarts a killed node, stops all nodes on SIGINT, and starts empty with --reset",
     () =>
       Effect.gen(function* () {
         const temporary = yield* Process.temporaryDirectory
@@ -143,7 +143,7 @@ describe("npm start", () => {
   )
 
   it.live(
-    "starts unencrypted with --begin-in-plaintext, and says so if the data is already encrypted",
+    "starts unencrypted with --begin-in-plaintext, and suggests --reset if the data is already encrypted",
     () =>
       Effect.gen(function* () {
         const directory = join(yield* Process.temporaryDirectory, "data")
@@ -170,7 +170,7 @@ describe("npm start", () => {
       })
   )
 
-  it.live("reports a node that refuses to start, and leaves it alone", () =>
+  it.live("reports a node that refuses to start, and does not restart it", () =>
     Effect.gen(function* () {
       const temporary = yield* Process.temporaryDirectory
       const directory = join(temporary, "data")
