@@ -5,7 +5,7 @@ import { found } from "./Canary.ts"
 const secret = Buffer.from("canary value \xff!", "latin1")
 const text = Buffer.from("a canary in plain text")
 
-describe("the search for canaries finds", () => {
+describe("the search for a leaked secret in a program's output", () => {
   it.each([
     ["text", `key=${text}`, text],
     ["hex", `0x${secret.toString("hex")}`, secret],
@@ -22,7 +22,7 @@ describe("the search for canaries finds", () => {
     ],
     ["base64 in the middle", Buffer.from(`xx${text}yyy`).toString("base64"), text],
     ["base64url", Buffer.from(`x${text}`).toString("base64url"), text]
-  ])("%s", (_form, output, bytes) => {
+  ])("finds the secret encoded as %s", (_form, output, bytes) => {
     expect(found(`some ${output} more`, { bytes })).not.toEqual([])
     expect(found("some more", { bytes })).toEqual([])
   })

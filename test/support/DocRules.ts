@@ -34,7 +34,7 @@ const linksOf = (markdown: string): ReadonlyArray<string> =>
 
 /** `read` returns the text of a file, "" for a folder, and `undefined` for a missing path. */
 export const linksLead = (read: (path: string) => string | undefined): Rule => ({
-  name: "links",
+  name: "link targets exist",
   appliesTo: /\.md$/,
   report: (path, text) =>
     linksOf(text).flatMap((link) => {
@@ -57,7 +57,7 @@ export const sectionsExist = (specification: string): Rule => {
     [...specification.matchAll(/^#+ +§(\d+)\b/gm)].map(([, section]) => section)
   )
   return {
-    name: "sections",
+    name: "cited SPEC sections exist",
     appliesTo: /^(src|test|docs|scripts|bench|examples|spec)\//,
     report: (_path, text) =>
       [...text.matchAll(citations)]
@@ -69,7 +69,7 @@ export const sectionsExist = (specification: string): Rule => {
 
 /** The glossary is one table. Its terms are unique, sorted alphabetically, and each has a link. */
 export const glossary: Rule = {
-  name: "glossary",
+  name: "glossary terms are sorted and linked",
   appliesTo: /^docs\/internals\/glossary\.md$/,
   report: (_path, text) => {
     const rows = [...text.matchAll(/^\| (.+?) \|(.*)$/gm)].slice(1)
@@ -87,7 +87,7 @@ export const glossary: Rule = {
 
 /** A message, a comment or a file of `deploy/` may name a page by its path from the root. */
 export const namedPagesExist = (read: (path: string) => string | undefined): Rule => ({
-  name: "named pages",
+  name: "mentioned docs pages exist",
   appliesTo: /^(?!test\/releases\/programs-)/,
   report: (_path, text) =>
     (text.match(/(?<![\w/])docs\/[\w/-]+\.md/g) ?? [])
@@ -98,7 +98,7 @@ export const namedPagesExist = (read: (path: string) => string | undefined): Rul
 const pageWordsMax = 3_000
 
 export const pageLength: Rule = {
-  name: "length",
+  name: "a page has at most 3,000 words",
   appliesTo: /^docs\/(?!spec\/).*\.md$/,
   report: (_path, text) => {
     const count = text.match(/\S*\w\S*/g)?.length ?? 0
@@ -110,7 +110,7 @@ export const pageLength: Rule = {
 
 /** Code, quoted output and the targets of links may keep the words of the specification. */
 export const wordsForUsers: Rule = {
-  name: "words for users",
+  name: "user pages avoid internal terms",
   appliesTo: /^(README|SECURITY|docs\/(README|concepts|(operate|embed|reference)\/.*))\.md$/,
   report: (_path, text) =>
     (

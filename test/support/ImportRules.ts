@@ -91,7 +91,7 @@ const outsideImport = (part: string, statement: Import): ReadonlyArray<string> =
 }
 
 export const importArrows: Rule = {
-  name: "import arrows",
+  name: "src imports follow the layering",
   appliesTo: /^src\//,
   report: (path, text) => {
     const part = path.split("/")[1]!
@@ -112,7 +112,7 @@ export const importArrows: Rule = {
 
 /** Tests may import the folders of `scripts`, but not the scripts themselves, which run when imported. */
 export const harnessArrows: Rule = {
-  name: "harness arrows",
+  name: "tests import no runnable script",
   appliesTo: /^test\//,
   report: (path, text) =>
     importsOf(text)
@@ -124,7 +124,7 @@ export const harnessArrows: Rule = {
 
 /** `npm start`, `npm run sealog` and `npm run demo` work without `test`, and so does all that they import. */
 export const commandsNeedNoTests: Rule = {
-  name: "commands need no tests",
+  name: "user scripts import no test code",
   appliesTo: /^scripts\/([^/]+\/|(demo|sealog|start|ScriptCommand)\.ts$|with-setup\.mjs$)/,
   report: (path, text) =>
     importsOf(text)
@@ -145,7 +145,7 @@ const entries = [
 
 /** An example shows what an embedder can do, so it may import only the package's entry points. */
 export const examplesAreUsers: Rule = {
-  name: "examples are users",
+  name: "examples import only the public API",
   appliesTo: /^examples\//,
   report: (path, text) =>
     importsOf(text)

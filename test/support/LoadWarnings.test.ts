@@ -10,7 +10,7 @@ import * as LoadWarnings from "./LoadWarnings.ts"
 const { consoleJson, consoleLogFmt, defaultLogger } = Logger
 
 it.each(Object.entries({ consoleJson, consoleLogFmt, defaultLogger }))(
-  "the tests' log filter removes only the warning about a blocked thread from the output of %s",
+  "the tests' output filter removes the warning about a blocked thread, and nothing else, with the logger %s",
   (_, logger) => {
     const printed: Array<string> = []
     const log = (...parts: Array<unknown>) => void printed.push(`${format(...parts)}\n`)

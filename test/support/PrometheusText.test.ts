@@ -10,7 +10,7 @@ h_sum 7.5
 h_count 3
 `
 
-describe("the reader of Prometheus text", () => {
+describe("the tests' parser of the Prometheus text format", () => {
   it("reads counters, gauges, histograms, labels and escapes", () => {
     const scrape = parse(
       `${help}a_total{x="1",y="a\\"b\\\\c\\nd"} 2\na_total{x="2"} 1e+21\n${histogram}`
@@ -24,16 +24,16 @@ describe("the reader of Prometheus text", () => {
   })
 
   it.each([
-    ["no end", `${help}a_total 1`],
+    ["no final newline", `${help}a_total 1`],
     ["no TYPE", "a_total 1\n"],
     ["no HELP", "# TYPE a_total counter\na_total 1\n"],
     ["an unknown type", "# HELP a x\n# TYPE a summary\na 1\n"],
     ["no sample", help],
-    ["a family in two pieces", `${help}a_total 1\n${help}a_total{x="1"} 1\n`],
+    ["a metric that is declared twice", `${help}a_total 1\n${help}a_total{x="1"} 1\n`],
     ["a sample of another family", `${help}b_total 1\n`],
     ["a series twice", `${help}a_total 1\na_total 1\n`],
     ["a label twice", `${help}a_total{x="1",x="2"} 1\n`],
-    ["an open label", `${help}a_total{x="1} 1\n`],
+    ["a label without its closing quote", `${help}a_total{x="1} 1\n`],
     ["a bad escape", `${help}a_total{x="\\t"} 1\n`],
     ["no value", `${help}a_total\n`],
     ["a value that is not a number", `${help}a_total NaN\n`],
@@ -42,10 +42,10 @@ describe("the reader of Prometheus text", () => {
     ["a gauge with _total", "# HELP a_total x\n# TYPE a_total gauge\na_total 1\n"],
     ["a negative counter", `${help}a_total -1\n`],
     ["buckets that go down", histogram.replace('"1"} 1', '"1"} 4')],
-    ["no +Inf", histogram.replace("+Inf", "2")],
-    ["another count", histogram.replace("h_count 3", "h_count 4")],
-    ["no sum", histogram.replace("h_sum 7.5\n", "")]
-  ])("refuses %s", (_name, text) => {
+    ["a histogram without a +Inf bucket", histogram.replace("+Inf", "2")],
+    ["a count that differs from the +Inf bucket", histogram.replace("h_count 3", "h_count 4")],
+    ["a histogram without a sum", histogram.replace("h_sum 7.5\n", "")]
+  ])("throws on malformed input: %s", (_name, text) => {
     expect(() => parse(text)).toThrow()
   })
 })

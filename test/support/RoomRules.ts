@@ -85,7 +85,7 @@ const targetsOf = ({ path, text }: File): ReadonlyArray<string> =>
     .map(({ specifier }) => posix.join(posix.dirname(path), specifier))
 
 export const walls: Rule = {
-  name: "walls",
+  name: "layers import only permitted folders",
   appliesTo: /^src\/layers\//,
   report: (path, text) => {
     const room = roomOf(path)

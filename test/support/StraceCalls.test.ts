@@ -11,8 +11,8 @@ const descriptor = (number: number, path: string) => ({ _tag: "Descriptor", numb
 const bytes = (text: string) => ({ _tag: "Bytes", bytes: Buffer.from(text) })
 const word = (text: string) => ({ _tag: "Word", text })
 
-describe("a trace of strace", () => {
-  it("is parsed into calls with arguments, results and positions", () => {
+describe("the parser of strace output", () => {
+  it("returns each system call with its arguments, its result, and the order of its start and return", () => {
     const [call, ...others] = parse(
       `17 pwrite64(25<${hex("/d/data.mdb")}>, "${hex("ab")}", 2, 8192) = 2\n`
     )
@@ -27,7 +27,7 @@ describe("a trace of strace", () => {
     })
   })
 
-  it("puts a call that was interrupted by another thread together again", () => {
+  it("joins the two halves of a system call that another thread's output has split", () => {
     const calls = parse(
       [
         `17 fdatasync(25<${hex("/d/data.mdb")}> <unfinished ...>`,
@@ -42,7 +42,7 @@ describe("a trace of strace", () => {
     ])
   })
 
-  it("joins arguments that come with the return, and keeps what never returned", () => {
+  it("keeps the arguments of a resumed system call, and keeps a call that never returned", () => {
     const calls = parse(
       [
         `17 openat(AT_FDCWD<${hex("/")}>, "${hex("f")}", O_RDWR|O_CREAT, 0664 <unfinished ...>`,
@@ -62,7 +62,7 @@ describe("a trace of strace", () => {
     ])
   })
 
-  it("has no result for calls that were in progress when the process was killed", () => {
+  it("gives no result for system calls that were in progress when the process was killed", () => {
     const calls = parse(
       [
         `17 fdatasync(25<${hex("/f")}> <unfinished ...>`,
@@ -78,7 +78,7 @@ describe("a trace of strace", () => {
     expect(calls[1]!.arguments).toHaveLength(3)
   })
 
-  it("reads vectors, structures, flags with arguments and errors", () => {
+  it("parses system calls with arrays, structures, combined flags and error results", () => {
     const calls = parse(
       [
         `1 writev(5<${hex("/f")}>, [{iov_base="${hex("a")}", iov_len=1}, {iov_base="", iov_len=0}], 2) = 1`,
@@ -91,7 +91,7 @@ describe("a trace of strace", () => {
     expect(calls[0]!.arguments[1]).toMatchObject({ _tag: "List", items: { length: 2 } })
   })
 
-  it("refuses what it does not understand, and a string that was cut short", () => {
+  it("throws on a malformed line, on a resumed call that never began, and on a truncated string", () => {
     expect(() => parse("17 write(3, ]) = 1")).toThrow("not understood")
     expect(() => parse("17 <... write resumed>) = 1")).toThrow("not entered")
     const short = `17 write(3<${hex("/f")}>, "${hex("x")}"..., 100) = 100`
