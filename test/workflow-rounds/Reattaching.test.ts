@@ -50,7 +50,7 @@ const processOf = (storage: Storage, port?: number) => {
 }
 
 it.live(
-  "a caller gets the answer from the next runner if the first runner stops during the call",
+  "a workflow's caller gets the result from the next runner if the first runner stops during the call",
   () =>
     Effect.gen(function* () {
       const { encoded } = yield* MessageStorage.MemoryDriver
@@ -100,7 +100,7 @@ it.live(
 )
 
 it.effect(
-  "a caller gives up on a call that is always interrupted, and retries no other failure",
+  "a workflow's caller gives up after four interrupted attempts, and retries no other failure",
   () =>
     Effect.gen(function* () {
       for (const [exit, expectedCount] of [

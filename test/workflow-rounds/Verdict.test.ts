@@ -12,23 +12,23 @@ const began: Event = { _tag: "Began", runner: "r1", step: "o1/payment" }
 const judge = (...events: ReadonlyArray<Event>) =>
   Verdict.violationsOf(Verdict.of([ordered, ...events]))
 
-it("counts unavoidable repeats of a step without reporting them as violations", () => {
+it("the workflow checker accepts a repeated step if the runner reached the step before its result was stored", () => {
   const events = [reached, began, reached, began, reached, ...stored, began, answered]
   expect(judge(...events)).toEqual([])
   expect(Verdict.of(events)).toMatchObject({ storedCount: 4, retriedCount: 1, overtakenCount: 1 })
 })
 
-it("the verdict reports a stored step that is executed again", () => {
+it("the workflow checker reports a step that runs again after its result was stored", () => {
   const violations = ["repeated: o1/payment at r1"]
   expect(judge(...stored, reached, began, answered)).toEqual(violations)
   expect(judge(reached, began, ...stored, began, answered)).toEqual(violations)
 })
 
-it("the verdict reports a lost step and a lost answer", () => {
+it("the workflow checker reports a step whose result was never stored, and a workflow that never returned a result", () => {
   expect(judge(...stored.slice(1))).toEqual(["lost: o1", "lost: o1/payment"])
 })
 
-it("the verdict reports a result that is replaced, or used without being stored", () => {
+it("the workflow checker reports a step's result that is overwritten, or used without being stored", () => {
   const result = "o1/payment#2"
   for (const _tag of ["Stored", "Received"] as const) {
     expect(judge(...stored, { _tag, runner: "r1", result }, answered)).toEqual([`wrong: ${result}`])
@@ -38,7 +38,7 @@ it("the verdict reports a result that is replaced, or used without being stored"
   ])
 })
 
-it("the verdict accepts an interrupted workflow call only if a runner stopped while that workflow was running", () => {
+it("the workflow checker accepts an interrupted workflow call only if a runner stopped while that workflow was running", () => {
   const interrupted: Event = { _tag: "Interrupted", runner: "r1", order: "o1" }
   const events = [...stored, interrupted, answered]
   expect(judge(...events)).toEqual(["interrupted: o1 at r1"])

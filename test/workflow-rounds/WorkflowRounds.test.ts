@@ -4,7 +4,7 @@ import * as Effect from "effect/Effect"
 import * as WorkflowRounds from "./WorkflowRounds.ts"
 
 it.live(
-  "a workflow repeats no stored step and loses none when runners are killed, frozen and replaced",
+  "a workflow loses no step, and repeats no step whose result was stored, when runners are killed, frozen and replaced",
   () =>
     Effect.gen(function* () {
       const options = { rounds: 3, seed: 1, expirationMillis: 5_000, say: () => Effect.void }
