@@ -95,8 +95,8 @@ function unknownNames(text: string, otherFlags = ""): ReadonlyArray<string> {
   return [...new Set([...unknown, ...misplacedFlags(text)])]
 }
 
-describe("the names in the manual", () => {
-  it("exist in the product", () => {
+describe("the flags, settings, metrics and files that the manual names", () => {
+  it("all exist in Sealog", () => {
     const pages = find("{README,SECURITY}.md", "docs/*.md", "docs/{operate,embed,reference}/*.md")
     expect(pages).toContain("docs/reference/kv.md")
     const findings = pages.flatMap((path) =>
@@ -114,8 +114,11 @@ describe("the names in the manual", () => {
     ["sealog_disk_bytes", "sealog_state_damaged"],
     ["SealogDiskFull", "SealogNobodyLeads"],
     ["deploy/rules.yaml", "deploy/alerts.yaml"]
-  ])("%j is reported, and %j is not", (wrong, right) => {
-    expect(unknownNames(wrong)).toHaveLength(1)
-    expect(unknownNames(right)).toEqual([])
-  })
+  ])(
+    "are checked by a scan that reports the invalid %j and accepts the valid %j",
+    (wrong, right) => {
+      expect(unknownNames(wrong)).toHaveLength(1)
+      expect(unknownNames(right)).toEqual([])
+    }
+  )
 })
