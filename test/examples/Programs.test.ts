@@ -51,7 +51,7 @@ describe.concurrent("in the example programs,", () => {
     expect(listed).toMatch(/^30 seats are taken, the first by (north|south|east|west)$/)
   })
 
-  it("a workflow finishes all its steps although a process is killed during each step", async () => {
+  it("a workflow repeats no step whose result was stored, although a process is killed during each step", async () => {
     const ports = await Effect.runPromise(keptPorts(6))
     const lines = await run("workflow/main.ts", ...ports.map(String))
     const killed = lines.flatMap((line) => / is killed in its (\w+),/.exec(line)?.[1] ?? [])
