@@ -38,7 +38,7 @@ const preVoteResponse = (from: number, inTerm: number, granted: boolean) =>
 describe("pre-vote (§9.6)", () => {
   const options = { preVote: true }
 
-  it("asks for the next term without entering it", () => {
+  it("a node whose election timer expires requests pre-votes for the next term, without entering that term", () => {
     const node = new Node(options)
     const requests = only("PreVote", node.tick(10))
     expect(requests.map(({ term, to }) => [to, term])).toEqual([
@@ -48,7 +48,7 @@ describe("pre-vote (§9.6)", () => {
     expect(node.status).toMatchObject({ role: "PreCandidate", term: 0, vote: undefined })
   })
 
-  it("campaigns for real once a majority would vote for it", () => {
+  it("a pre-candidate starts a real election once a majority grants its pre-vote", () => {
     const node = new Node(options)
     node.tick(10)
     const requests = only("Vote", node.receive(preVoteResponse(2, 1, true)))
@@ -56,7 +56,7 @@ describe("pre-vote (§9.6)", () => {
     expect(node.status).toMatchObject({ role: "Candidate", term: 1, vote: 1 })
   })
 
-  it("gives up if a majority refuses", () => {
+  it("a pre-candidate becomes a follower again if a majority refuses its pre-vote", () => {
     const node = new Node(options)
     node.tick(10)
     node.receive(preVoteResponse(2, 0, false))
@@ -64,7 +64,7 @@ describe("pre-vote (§9.6)", () => {
     expect(node.status).toMatchObject({ role: "Follower", term: 0 })
   })
 
-  it("adopts the later term that a refusal carries", () => {
+  it("a pre-candidate that is refused by a voter in a later term becomes a follower in that term", () => {
     const node = new Node(options)
     node.tick(10)
     node.receive(preVoteResponse(2, 7, false))
@@ -83,7 +83,7 @@ describe("pre-vote (§9.6)", () => {
     }
   )
 
-  it("a granted pre-vote that arrives late does not hide the same voter's refusal", () => {
+  it("a pre-candidate counts a voter's refusal even after a delayed grant by that voter for an earlier term", () => {
     const node = new Node({ ...options, voters: [1, 2, 3, 4], hardState: { term: term(1) } })
     node.tick(10)
     node.receive(preVoteResponse(2, 1, true))
@@ -92,7 +92,7 @@ describe("pre-vote (§9.6)", () => {
     expect(node.status).toMatchObject({ role: "Follower", term: 1 })
   })
 
-  it("can be granted to several candidates, and changes neither term nor vote", () => {
+  it("a voter can grant pre-votes to several candidates, and changes neither its term nor its vote", () => {
     const node = new Node(options)
     for (const from of [2, 3]) {
       expect(node.receive(preVote(from, 1))).toMatchObject([{ term: 1, granted: true }])
@@ -100,13 +100,13 @@ describe("pre-vote (§9.6)", () => {
     expect(node.status).toMatchObject({ term: 0, vote: undefined })
   })
 
-  it("is refused for a log that is behind, naming the voter's own term", () => {
+  it("a voter refuses a pre-candidate whose log is behind, and answers with its own term", () => {
     const node = new Node({ ...options, stored: entriesFrom(1, 1), hardState: { term: term(1) } })
     expect(node.receive(preVote(2, 2))).toMatchObject([{ term: 1, granted: false }])
     expect(node.receive(preVote(2, 2, at(1, 1)))).toMatchObject([{ term: 2, granted: true }])
   })
 
-  it("is refused within a term whose leader is known, or in which the vote is spent", () => {
+  it("a voter refuses a pre-vote for its current term if it knows that term's leader or has voted for another node", () => {
     const led = new Node(options)
     led.receive(heartbeat(2, 1))
     expect(led.receive(preVote(3, 1))).toMatchObject([{ granted: false }])
@@ -117,7 +117,7 @@ describe("pre-vote (§9.6)", () => {
     expect(fresh.receive(preVote(3, 1))).toMatchObject([{ granted: true }])
   })
 
-  it("of an earlier term is answered, so that the candidate learns of the later one", () => {
+  it("a voter refuses a pre-vote for an earlier term, and answers with its own later term", () => {
     const node = new Node({ ...options, hardState: { term: term(5) } })
     expect(node.receive(preVote(2, 3))).toMatchObject([
       { _tag: "PreVoteResponse", term: 5, granted: false }
@@ -138,7 +138,7 @@ describe("pre-vote (§9.6)", () => {
     expect(cutOff.status).toMatchObject({ role: "Follower", leader: 1, commit: 2 })
   })
 
-  it("a voter without pre-vote and one with it elect a leader together", () => {
+  it("every voter can win an election in a cluster where only some voters have pre-vote enabled", () => {
     const nodes = [1, 2, 3].map((id) => new Node({ id: member(id), preVote: id !== 3 }))
     for (const each of nodes) {
       each.raft.campaign()
@@ -194,7 +194,7 @@ describe("check-quorum (§6.2)", () => {
     expect(node.status).toMatchObject({ term: 1, leader: 2 })
   })
 
-  it("a follower grants votes again once the leader has been silent", () => {
+  it("a follower grants votes again once the leader has been silent for an election time-out", () => {
     const node = new Node({ ...options, randomizedElectionTicks: () => 19 })
     node.receive(heartbeat(2, 1))
     node.tick(10)
@@ -208,7 +208,7 @@ describe("check-quorum (§6.2)", () => {
   })
 
   it.each([{ checkQuorum: true }, { preVote: true }])(
-    "with %o, a leader of an earlier term is told that it was replaced",
+    "with the option %o, a node answers a leader of an earlier term with its own later term",
     (option) => {
       const node = new Node({ ...option, hardState: { term: term(5) } })
       for (const message of [heartbeat(2, 3), append(2, 3)]) {
@@ -221,8 +221,8 @@ describe("check-quorum (§6.2)", () => {
   )
 })
 
-describe("a vote", () => {
-  it("gives the candidate a whole time-out before the voter campaigns itself", () => {
+describe("a vote request", () => {
+  it("that is granted resets the voter's election timer", () => {
     const node = new Node({ hardState: { term: term(1) } })
     node.tick(9)
     expect(node.receive(vote(2, 1))).toMatchObject([{ granted: true }])
@@ -241,8 +241,8 @@ describe("a vote", () => {
   })
 })
 
-describe("a joint configuration", () => {
-  it("needs the votes of both halves", () => {
+describe("a candidate in a joint configuration", () => {
+  it("wins only with a majority of both the old and the new voters", () => {
     const membership = {
       voters: [1, 2, 3].map(member),
       votersOutgoing: [1, 4, 5].map(member),
@@ -269,7 +269,7 @@ describe("a joint configuration", () => {
   })
 })
 
-describe("a refused vote", () => {
+describe("a response that refuses a vote", () => {
   it("carries the voter's commit index, which the candidate adopts", () => {
     const voter = new Node({
       id: member(2),
@@ -292,22 +292,25 @@ describe("a refused vote", () => {
   })
 
   it.each([
-    ["is of another term", at(2, 2)],
-    ["is beyond its log", at(1, 4)],
-    ["is already known", at(1, 1)]
-  ])("does not advance the candidate's commit index if the committed entry %s", (_, committed) => {
-    const candidate = new Node({
-      stored: entriesFrom(1, 1, 1),
-      hardState: { term: term(1), commit: index(1) }
-    })
-    candidate.raft.campaign()
-    candidate.work()
-    const refusal = { ...answer(2, 2, false), _tag: "VoteResponse", committed } as const
-    candidate.receive(refusal)
-    expect(candidate.status).toMatchObject({ role: "Candidate", commit: 1 })
-  })
+    ["has another term in the candidate's log", at(2, 2)],
+    ["is beyond the candidate's log", at(1, 4)],
+    ["is already committed on the candidate", at(1, 1)]
+  ])(
+    "does not advance the candidate's commit index if the voter's last committed entry %s",
+    (_, committed) => {
+      const candidate = new Node({
+        stored: entriesFrom(1, 1, 1),
+        hardState: { term: term(1), commit: index(1) }
+      })
+      candidate.raft.campaign()
+      candidate.work()
+      const refusal = { ...answer(2, 2, false), _tag: "VoteResponse", committed } as const
+      candidate.receive(refusal)
+      expect(candidate.status).toMatchObject({ role: "Candidate", commit: 1 })
+    }
+  )
 
-  it("also advances the commit index of a candidate in a later term", () => {
+  it("advances a pre-candidate's commit index even if the voter is in an earlier term", () => {
     const voter = new Node({
       id: member(2),
       preVote: true,
@@ -328,7 +331,7 @@ describe("a refused vote", () => {
   })
 
   it.each([false, true])(
-    "that tells a candidate of its own removal ends its candidacy (pre-vote: %s)",
+    "makes the candidate a follower if its commit index covers the candidate's own removal (pre-vote: %s)",
     (preVote) => {
       const removal = MembershipChange.encode({
         transition: "auto",
@@ -357,7 +360,7 @@ describe("a refused vote", () => {
     }
   )
 
-  it("that arrives late does not advance a leader's commit index", () => {
+  it("does not advance the commit index of a candidate that has already become the leader", () => {
     const leader = new Node({
       stored: entriesFrom(1, 1, 1),
       hardState: { term: term(1), commit: index(1) }

@@ -27,7 +27,7 @@ const termsOf = (entries: ReadonlyArray<Entry> | undefined) =>
 
 const everything = (log: Log) => log.entriesFrom(log.firstIndex, Number.POSITIVE_INFINITY)
 
-describe("append", () => {
+describe("Log.append", () => {
   it("adds entries after the last entry", () => {
     const { log } = logOf(entriesFrom(1, 1, 1), entriesFrom(3, 1))
     log.append(entriesFrom(4, 2))
@@ -63,7 +63,7 @@ describe("append", () => {
     expect(termsOf(log.toPersist)).toEqual([[2, 3]])
   })
 
-  it("never touches a committed entry, and leaves no gap", () => {
+  it("throws if it would replace a committed entry or leave a gap", () => {
     const { log } = logOf(entriesFrom(1, 1, 1))
     log.commitThrough(index(2))
     expect(() => log.append(entriesFrom(2, 2))).toThrow("never replaced")
@@ -71,10 +71,10 @@ describe("append", () => {
   })
 })
 
-describe("appendAfter", () => {
+describe("Log.appendAfter", () => {
   const start = () => logOf(entriesFrom(1, 1, 2), entriesFrom(3, 3)).log
 
-  it("refuses entries after a position that is not in the log", () => {
+  it("appends nothing if the log has no entry with the given previous term and index", () => {
     const log = start()
     expect(log.appendAfter(at(2, 3), entriesFrom(4, 4))).toBeUndefined()
     expect(log.appendAfter(at(3, 4), entriesFrom(5, 4))).toBeUndefined()
@@ -85,7 +85,7 @@ describe("appendAfter", () => {
     ])
   })
 
-  it("appends new entries", () => {
+  it("appends entries that follow the log's last entry, and returns the new last index", () => {
     const log = start()
     expect(log.appendAfter(at(3, 3), entriesFrom(4, 4, 4))).toBe(5)
     expect(log.lastIndex).toBe(5)
@@ -98,7 +98,7 @@ describe("appendAfter", () => {
     expect(termsOf(log.toPersist)).toEqual([[3, 3]])
   })
 
-  it("replaces from the first conflict on", () => {
+  it("keeps the matching entries, and replaces the log from the first entry whose term conflicts", () => {
     const log = start()
     expect(log.appendAfter(at(1, 1), entriesFrom(2, 2, 4))).toBe(3)
     expect(termsOf(everything(log))).toEqual([
@@ -114,13 +114,13 @@ describe("appendAfter", () => {
     expect(() => log.appendAfter(at(1, 1), entriesFrom(2, 4))).toThrow("never replaced")
   })
 
-  it("refuses an append with gaps", () => {
+  it("throws if the new entries do not directly follow the given previous index", () => {
     expect(() => start().appendAfter(at(3, 3), entriesFrom(5, 4))).toThrow("no gaps")
   })
 })
 
-describe("term", () => {
-  it("is known for the last compacted entry, and undefined outside the log", () => {
+describe("Log.term", () => {
+  it("still returns the term of the last compacted entry, but undefined before that entry and beyond the log", () => {
     const { log, store } = logOf(entriesFrom(1, 1, 2, 3), entriesFrom(4, 4))
     store.compactThrough(index(2))
     expect([0, 1, 2, 3, 4, 5].map((each) => log.term(index(each)))).toEqual([
@@ -133,7 +133,7 @@ describe("term", () => {
     ])
   })
 
-  it("comes from the snapshot while a snapshot waits to be installed", () => {
+  it("returns a term only for the snapshot's index while a snapshot waits to be installed", () => {
     const { log } = logOf(entriesFrom(1, 1, 1))
     log.restore(snapshotAt(5, 10))
     expect([1, 9, 10, 11].map((each) => log.term(index(each)))).toEqual([
@@ -155,9 +155,12 @@ describe("isUpToDate, which checks that a candidate's log is at least as recent 
     [at(3, 2), false],
     [at(3, 3), true],
     [at(3, 4), true]
-  ])("for a log that ends at %o returns %s", (last, expected) => {
-    expect(log.isUpToDate(last)).toBe(expected)
-  })
+  ])(
+    "given a candidate's last entry %o while this log ends in term 3 at index 3, returns %s",
+    (last, expected) => {
+      expect(log.isUpToDate(last)).toBe(expected)
+    }
+  )
 })
 
 describe("lastAgreement, which finds the last entry that may match a peer's log,", () => {
@@ -169,9 +172,12 @@ describe("lastAgreement, which finds the last entry that may match a peer's log,
     [at(1, 6), at(1, 2)],
     [at(0, 6), at(0, 0)],
     [at(4, 9), at(0, 9)]
-  ])("given the peer's position %o, returns %o", (other, expected) => {
-    expect(log.lastAgreement(other)).toEqual(expected)
-  })
+  ])(
+    "given the peer's position %o while this log has the terms 1, 1, 2, 2, 4, 4, returns %o",
+    (other, expected) => {
+      expect(log.lastAgreement(other)).toEqual(expected)
+    }
+  )
 
   it("stops searching at a compacted entry, and returns its index with term 0", () => {
     store.compactThrough(index(3))
@@ -179,8 +185,8 @@ describe("lastAgreement, which finds the last entry that may match a peer's log,
   })
 })
 
-describe("slice", () => {
-  it("spans stored and unpersisted entries, within its byte limit", () => {
+describe("Log.slice", () => {
+  it("returns as many stored and unpersisted entries as fit its byte limit, but at least one", () => {
     const { log } = logOf(entriesFrom(1, 1, 1), entriesFrom(3, 1, 1))
     const size = EntrySizes.bytesOf(entry(1, 1))
     for (let count = 1; count <= 4; count++) {
@@ -193,7 +199,7 @@ describe("slice", () => {
     expect(log.slice(index(3), index(5), 0)).toHaveLength(1)
   })
 
-  it("is undefined below the first entry", () => {
+  it("returns undefined if the range starts at a compacted entry", () => {
     const { log, store } = logOf(entriesFrom(1, 1, 1, 1))
     store.compactThrough(index(2))
     expect(log.slice(index(2), index(4), 100)).toBeUndefined()
@@ -217,7 +223,7 @@ describe("slice", () => {
   })
 })
 
-describe("persistedThrough", () => {
+describe("Log.persistedThrough, which marks entries as written to disk,", () => {
   it("removes the stored entries from those waiting to be persisted, and keeps them readable", () => {
     const { log, store } = logOf([], entriesFrom(1, 1, 1, 1))
     store.append(entriesFrom(1, 1, 1))
@@ -226,7 +232,7 @@ describe("persistedThrough", () => {
     expect(termsOf(everything(log))).toHaveLength(3)
   })
 
-  it("keeps an entry that was replaced while the old one was being written", () => {
+  it("leaves an entry unpersisted if it replaced the entry that was being written", () => {
     const { log } = logOf([], entriesFrom(1, 1, 1))
     log.append(entriesFrom(2, 2))
     log.persistedThrough(at(1, 2))
@@ -236,7 +242,7 @@ describe("persistedThrough", () => {
     ])
   })
 
-  it("ignores entries from before a snapshot", () => {
+  it("ignores a write that finishes after a snapshot has replaced its entries", () => {
     const { log } = logOf([], entriesFrom(1, 1, 1))
     log.restore(snapshotAt(2, 5))
     log.persistedThrough(at(1, 2))
@@ -245,7 +251,7 @@ describe("persistedThrough", () => {
 })
 
 describe("the commit index and the applied index", () => {
-  it("commit only rises, and never beyond the log", () => {
+  it("the commit index never decreases, and committing beyond the end of the log throws", () => {
     const { log } = logOf(entriesFrom(1, 1, 1))
     log.commitThrough(index(2))
     log.commitThrough(index(1))
@@ -287,8 +293,8 @@ describe("the commit index and the applied index", () => {
   })
 })
 
-describe("a store that fails", () => {
-  it("passes its error to the caller, and leaves the log unchanged", () => {
+describe("a Raft log whose storage throws during an append", () => {
+  it("passes the error to the caller, and stays unchanged", () => {
     const { log, store } = logOf(entriesFrom(1, 1, 1), entriesFrom(3, 1))
     const failure = new Error("corrupt")
     store.term = () => {

@@ -64,7 +64,7 @@ const rolesOf = ({ learners, voters }: Membership.Membership) =>
 
 const byId = (roles: ReadonlyMap<MemberId, string>) => [...roles].sort(([a], [b]) => a - b)
 
-describe("a change through a joint configuration", () => {
+describe("a random membership change through a joint configuration", () => {
   it("ends in the configuration that its steps describe, and is valid at each stage", () => {
     for (let seed = 0; seed < 2000; seed++) {
       const random = Random.make(seed)
@@ -86,7 +86,7 @@ describe("a change through a joint configuration", () => {
   })
 })
 
-describe("a simple change", () => {
+describe("a simple membership change, which uses no joint configuration,", () => {
   it("has the same result as a joint change, if it changes at most one voter", () => {
     for (let seed = 0; seed < 2000; seed++) {
       const random = Random.make(seed)
@@ -119,13 +119,13 @@ describe("a simple change", () => {
   })
 })
 
-describe("apply", () => {
+describe("applying a membership change", () => {
   const before = Membership.make(members(1, 2, 3))
   const context = new Uint8Array(0)
   const apply = (transition: MembershipChange.Transition, ...steps: Array<MembershipChange.Step>) =>
     MembershipChange.apply(before, { transition, steps, context })
 
-  it("goes through a joint configuration if asked to, or if there are several steps", () => {
+  it("enters a joint configuration if the change requests one, or has more than one add or remove step", () => {
     const one = step("addVoter", 4)
     expect(changed(apply("auto", one))).toEqual(Membership.make(members(1, 2, 3, 4)))
     expect(changed(apply("implicit", one))).toMatchObject({
@@ -142,7 +142,7 @@ describe("apply", () => {
     })
   })
 
-  it("allows only leaving while the configuration is joint, and refuses leaving otherwise", () => {
+  it("refuses to enter a joint configuration twice, and leaves a joint configuration only if there is one", () => {
     const joint = changed(apply("explicit", step("remove", 3)))
     const left = MembershipChange.apply(joint, MembershipChange.leaving)
     expect(changed(left)).toEqual(Membership.make(members(1, 2)))
@@ -158,14 +158,14 @@ describe("apply", () => {
     expect(changed(left)).toMatchObject({ voters: [1, 2], learners: [3], learnersNext: [] })
   })
 
-  it("treats a member as new if a simple change removes it and adds it again", () => {
+  it("treats a member as newly joined if one change removes and re-adds it, unless the change uses a joint configuration", () => {
     const again = [step("remove", 3), step("addVoter", 3)]
     expect(MembershipChange.simple(before, again)).toMatchObject({ joined: [3] })
     const joint = MembershipChange.enterJoint(before, again, { autoLeave: true })
     expect(joint).toMatchObject({ joined: [] })
   })
 
-  it("skips a step whose member id is 0", () => {
+  it("leaves the configuration unchanged if the change removes member id 0", () => {
     expect(changed(apply("auto", step("remove", 0)))).toEqual(before)
   })
 })
@@ -183,7 +183,7 @@ describe("the entry of a membership change", () => {
     }
   })
 
-  it("is empty where it only leaves a joint configuration", () => {
+  it("has no data if the change only leaves a joint configuration", () => {
     expect(MembershipChange.encode(MembershipChange.leaving)).toHaveLength(0)
     expect(MembershipChange.decode(new Uint8Array(0))).toEqual(MembershipChange.leaving)
     expect(MembershipChange.decode(Buffer.of(1, 0, 0, 0)), "another spelling").toBeUndefined()
@@ -191,7 +191,7 @@ describe("the entry of a membership change", () => {
     expect(MembershipChange.decode(MembershipChange.encode(withContext))).toEqual(withContext)
   })
 
-  it("has a fixed layout", () => {
+  it("encodes to the expected bytes", () => {
     const bytes = MembershipChange.encode({
       transition: "implicit",
       steps: [step("addVoter", 1), step("remove", 258)],

@@ -51,13 +51,18 @@ const confirmation = (readPosition: number): Incoming => ({
   readPosition
 })
 
-describe("the plausibility check of Raft messages", () => {
+describe("the check for Raft messages that no correct member would send", () => {
   const refused: ReadonlyArray<[string, Implausible, () => Node, Incoming]> = [
     ["from this member itself", "misaddressed", follower, append(1, 2)],
     ["to another member", "misaddressed", follower, { ...append(2, 2), to: member(3) }],
-    ["of an absurd term", "termTooLarge", follower, append(2, Limits.termMax + 1)],
-    ["that claims the term this member leads", "twoLeaders", leader, append(2, 1)],
-    ["that claims this leader's term in a heartbeat", "twoLeaders", leader, heartbeat(1, 1)],
+    ["with a term above termMax", "termTooLarge", follower, append(2, Limits.termMax + 1)],
+    ["that appends in the term that the receiver leads", "twoLeaders", leader, append(2, 1)],
+    [
+      "that is a heartbeat in the term that the receiver leads",
+      "twoLeaders",
+      leader,
+      heartbeat(1, 1)
+    ],
     ["with a commit index beyond the log", "commitBeyondLog", follower, heartbeat(2, 4)],
     [
       "from a later leader with a commit index beyond the log",
@@ -66,7 +71,7 @@ describe("the plausibility check of Raft messages", () => {
       heartbeat(3, 4)
     ],
     [
-      "with entries whose terms fall",
+      "with entries whose terms decrease",
       "termsOutOfOrder",
       follower,
       append(2, 3, { previous: at(2, 3), entries: [entry(3, 4), entry(2, 5)] })
@@ -96,24 +101,28 @@ describe("the plausibility check of Raft messages", () => {
       confirmation(1)
     ]
   ]
-  it.each(refused)("refuses a message %s as %s", (_, problem, node, message) => {
+  it.each(refused)("refuses a message %s, with the reason %s", (_, problem, node, message) => {
     expect(problemOf(node(), message)).toBe(problem)
   })
 
   const accepted: ReadonlyArray<[string, () => Node, Incoming]> = [
-    ["an old heartbeat", follower, heartbeat(1, 9)],
+    ["a heartbeat of an earlier term", follower, heartbeat(1, 9)],
     ["a heartbeat that commits the whole log", follower, heartbeat(2, 3)],
-    ["an append that does not fit", follower, append(2, 2, { previous: at(2, 9) })],
+    [
+      "an append after an entry that the follower lacks",
+      follower,
+      append(2, 2, { previous: at(2, 9) })
+    ],
     ["an append of a later leader to a leader", leader, append(2, 2)],
     ["an acknowledgement of the whole log", leader, acknowledgement(1, 3)],
     ["an acknowledgement for an earlier leader", leader, acknowledgement(0, 9)],
     ["a late answer to a heartbeat", leader, confirmation(0)]
   ]
-  it.each(accepted)("accepts %s", (_, node, message) => {
+  it.each(accepted)("accepts a legitimate message: %s", (_, node, message) => {
     expect(problemOf(node(), message)).toBeUndefined()
   })
 
-  it("refuses messages that would break an invariant of the core", () => {
+  it("is needed: without it, the Raft core throws on a second leader in one term, or a commit index beyond the log", () => {
     for (const [, problem, node, message] of refused) {
       if (problem !== "twoLeaders" && problem !== "commitBeyondLog") continue
       expect(() => node().receive(message)).toThrow()

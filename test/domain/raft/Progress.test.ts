@@ -25,7 +25,7 @@ describe("a leader that probes for the point where a follower's log matches", ()
     expect(progress.isPaused).toBe(false)
   })
 
-  it("moves back to the index that the follower suggests, but only if the latest append was refused", () => {
+  it("moves its next index back as a refusal suggests, but ignores refusals of any append except the latest", () => {
     const progress = progressAt(2, 10)
     expect(progress.rejected(index(7), index(3))).toBe(false)
     expect(progress.next).toBe(10)
@@ -62,7 +62,7 @@ describe("a leader that streams entries to a follower", () => {
     expect(progress.isPaused).toBe(true)
   })
 
-  it("pauses after the message that exceeds the byte limit", () => {
+  it("pauses once the unacknowledged appends exceed the byte limit", () => {
     const progress = progressAt(0, 1, { messagesMax: 9, bytesMax: 100 })
     progress.becomeReplicate()
     progress.appendSent({ count: 1, bytes: 60 })
@@ -90,7 +90,7 @@ describe("a leader whose follower is waiting for a snapshot", () => {
     expect(() => progress.appendSent({ count: 1, bytes: 1 })).toThrow("snapshot is awaited")
   })
 
-  it("probes after the snapshot's index if the snapshot was delivered", () => {
+  it("resumes probing the follower's log after the snapshot's index if the snapshot was delivered", () => {
     const progress = progressAt(1, 5)
     progress.becomeSnapshot(index(20))
     progress.snapshotReported(true)
@@ -98,7 +98,7 @@ describe("a leader whose follower is waiting for a snapshot", () => {
     expect(progress.flow._tag).toBe("Probe")
   })
 
-  it("probes after the last match if the snapshot was not delivered", () => {
+  it("resumes probing the follower's log after its match index if the snapshot was not delivered", () => {
     const progress = progressAt(1, 5)
     progress.becomeSnapshot(index(20))
     progress.snapshotReported(false)
@@ -115,7 +115,7 @@ describe("the leader's tracking of a follower's progress", () => {
     expect(progress).toMatchObject({ match: 7, next: 8 })
   })
 
-  it("sends a commit index once, and only as far as the member's log may reach", () => {
+  it("allows sending a commit index only if it is new and would commit more of the entries sent to the follower", () => {
     const progress = progressAt(4, 5)
     expect(progress.canLearnCommit(index(3))).toBe(true)
     progress.commitIndexSent(index(3))
@@ -127,7 +127,7 @@ describe("the leader's tracking of a follower's progress", () => {
     expect(progress.canLearnCommit(index(10))).toBe(false)
   })
 
-  it("sends the commit index again if the appends that carried it were lost", () => {
+  it("allows sending the commit index again if the appends that carried it were lost", () => {
     const progress = progressAt(4, 9)
     progress.commitIndexSent(index(8))
     expect(progress.canLearnCommit(index(9))).toBe(false)

@@ -42,7 +42,7 @@ describe("a proposal that is accepted", () => {
     expect(node.entries().map(text)).toEqual(["", "a", "b"])
   })
 
-  it("calls each data function once and in order, with the final term and index", () => {
+  it("calls each callback that produces an entry's data once and in order, with that entry's term and index", () => {
     const node = new Node().lead()
     const positions: Array<Position> = []
     const seal = (position: Position) => {
@@ -54,15 +54,15 @@ describe("a proposal that is accepted", () => {
     expect(node.entries().map(text)).toEqual(["", "1/2", "x", "1/4"])
   })
 
-  it("keeps the kind of an entry", () => {
+  it("is appended with the entry kind that the caller gave, such as registration", () => {
     const node = new Node().lead()
     node.raft.propose([draft("r", "registration")])
     expect(node.entries().map((each) => each.kind)).toEqual(["noop", "registration"])
   })
 })
 
-describe("a proposal that is refused leaves no trace", () => {
-  it("NotLeader: a follower names the leader, if it knows one", () => {
+describe("a proposal fails and leaves the Raft state unchanged", () => {
+  it("on a follower, with a NotLeader that names the leader if it is known", () => {
     const node = new Node()
     expectRejected(node, [draft("a")], { _tag: "NotLeader", leader: undefined })
     const { term } = node.status
@@ -77,14 +77,14 @@ describe("a proposal that is refused leaves no trace", () => {
     expectRejected(node, [draft("a")], { _tag: "NotLeader", leader: member(2) })
   })
 
-  it("NotLeader: a candidate names no leader", () => {
+  it("on a candidate, with a NotLeader that names no leader", () => {
     const node = new Node()
     node.raft.campaign()
     node.work()
     expectRejected(node, [draft("a")], { _tag: "NotLeader", leader: undefined })
   })
 
-  it("NotMember: a leader that was removed", () => {
+  it("on a leader that was removed from the group, with NotMember", () => {
     const node = new Node({ stepDownOnRemoval: false }).lead()
     node.raft.propose([change("auto", ["remove", 1])])
     node.work()
@@ -92,14 +92,14 @@ describe("a proposal that is refused leaves no trace", () => {
     expectRejected(node, [draft("a")], { _tag: "NotMember" })
   })
 
-  it("TransferInProgress: a leader that is handing over", () => {
+  it("during a leadership transfer, with TransferInProgress", () => {
     const node = new Node().lead()
     node.raft.transferLeadership(member(2))
     node.work()
     expectRejected(node, [draft("a")], { _tag: "TransferInProgress", transferee: member(2) })
   })
 
-  it("UncommittedTooLarge: the data function is not called", () => {
+  it("above uncommittedBytesMax, with UncommittedTooLarge and without calling the callback that produces its data", () => {
     const node = new Node({ uncommittedBytesMax: 10 }).lead()
     expect(node.raft.propose([draft("x".repeat(12))])._tag).toBe("Appended")
     node.work()
@@ -119,7 +119,7 @@ describe("a proposal that is refused leaves no trace", () => {
     expect(node.raft.propose([draft("y")])._tag).toBe("Appended")
   })
 
-  it("if its data function throws", () => {
+  it("if the callback that produces an entry's data throws", () => {
     const node = new Node().lead()
     const before = observe(node)
     const failure = new Error("the nonce is used up")
@@ -132,11 +132,11 @@ describe("a proposal that is refused leaves no trace", () => {
   })
 })
 
-describe("a change of the membership is refused", () => {
+describe("a proposed membership change is refused", () => {
   const refused = (reason: "malformed" | "pending" | MembershipChange.Refusal) =>
     ({ _tag: "MembershipChangeRefused", reason }) as const
 
-  it("while another one is not applied, also within one batch", () => {
+  it("while an earlier change is not yet applied, even if both are proposed together", () => {
     const node = new Node().lead()
     const one = change("auto", ["addVoter", 4])
     const other = change("auto", ["addVoter", 5])
@@ -148,7 +148,7 @@ describe("a change of the membership is refused", () => {
     expect(node.raft.propose([other])._tag).toBe("Appended")
   })
 
-  it("while a new leader has not applied what it found in its log", () => {
+  it("while a new leader has not applied the entries of earlier terms", () => {
     const node = new Node({
       stored: [{ ...at(1, 1), kind: "normal", data: new Uint8Array(0) }],
       hardState: { term: at(1, 1).term }
@@ -161,7 +161,7 @@ describe("a change of the membership is refused", () => {
     expect(node.raft.propose([change("auto", ["addVoter", 4])])._tag).toBe("Appended")
   })
 
-  it("if applying it would fail", () => {
+  it("if it is malformed, removes all voters, or leaves a joint configuration when there is none", () => {
     const node = new Node().lead()
     const broken: Draft = { kind: "membership", data: Uint8Array.of(9, 9, 9, 9) }
     expectRejected(node, [broken], refused("malformed"))
@@ -171,7 +171,7 @@ describe("a change of the membership is refused", () => {
     expectRejected(node, [everybody], refused("allVotersRemoved"))
   })
 
-  it("in a joint configuration, unless it leaves it", () => {
+  it("during a joint configuration, unless the change ends that configuration", () => {
     const joint: Membership.Membership = {
       ...Membership.make(members(1, 2, 3)),
       votersOutgoing: members(1, 2)

@@ -56,7 +56,7 @@ function randomCase(seed: number) {
   return { joint, indexes, votes }
 }
 
-describe("Quorum", () => {
+describe("the quorum calculation", () => {
   it("commits the highest index that a majority of both the old and the new voters holds", () => {
     for (let seed = 0; seed < 3000; seed++) {
       const { indexes, joint } = randomCase(seed)
@@ -75,7 +75,7 @@ describe("Quorum", () => {
     }
   })
 
-  it("counts only voters", () => {
+  it("ignores votes from nodes that are not voters", () => {
     const joint = { voters: [1, 2, 3].map(member), votersOutgoing: [] }
     const votes = new Map([1, 4, 5, 6].map((id) => [member(id), true]))
     expect(Quorum.voteResult(joint, votes)).toBe("pending")

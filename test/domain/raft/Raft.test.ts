@@ -62,7 +62,7 @@ describe("a Ready, the batch of work that the Raft core hands out,", () => {
     expect(() => node.raft.advance(ready)).toThrow("the latest Ready")
   })
 
-  it("must be durable if entries, term or vote are new, and not for a commit index alone", () => {
+  it("sets mustSync if it has new entries and a new term, but not if only the commit index changed", () => {
     const node = new Node()
     node.receive(append(2, 1, { entries: entriesFrom(1, 1) }))
     node.receive(append(2, 1, { previous: at(1, 1), commit: index(1) }))
@@ -86,7 +86,7 @@ describe("a Ready, the batch of work that the Raft core hands out,", () => {
     ])
   })
 
-  it("is not modified by later steps of the core", () => {
+  it("keeps its entries unchanged if the core then receives an append that replaces them", () => {
     const node = new Node()
     node.raft.step({ ...append(2, 1, { entries: entriesFrom(1, 1, 1) }), to: node.id } as Message)
     const ready = node.raft.ready()
@@ -100,8 +100,8 @@ describe("a Ready, the batch of work that the Raft core hands out,", () => {
   })
 })
 
-describe("what comes between ready and advance", () => {
-  it("an entry that was replaced meanwhile is written again", () => {
+describe("when a message arrives between the calls of ready() and advance()", () => {
+  it("an entry that replaces an entry being written is handed out for writing in the next Ready", () => {
     const node = new Node()
     node.raft.step({ ...append(2, 1, { entries: entriesFrom(1, 1, 1) }), to: node.id } as Message)
     const ready = node.raft.ready()
@@ -112,7 +112,7 @@ describe("what comes between ready and advance", () => {
     expect(node.raft.ready().entries.map((each) => [each.index, each.term])).toContainEqual([2, 2])
   })
 
-  it("an acknowledgement made for an earlier term is not counted in a later one", () => {
+  it("a leader that the message deposes does not commit the entry that it was writing", () => {
     const node = new Node({ voters: [1, 2] }).lead()
     node.raft.propose([draft("lost")])
     const ready = node.raft.ready()
@@ -122,7 +122,7 @@ describe("what comes between ready and advance", () => {
     expect(node.status).toMatchObject({ role: "Follower", term: 2, commit: 1 })
   })
 
-  it("a snapshot waits until the entries before it have been applied", () => {
+  it("a received snapshot is installed only after the committed entries of the current Ready are applied", () => {
     const node = new Node()
     const committed = append(2, 1, { entries: entriesFrom(1, 1), commit: index(1) })
     node.raft.step({ ...committed, to: node.id } as Message)
@@ -137,7 +137,7 @@ describe("what comes between ready and advance", () => {
   })
 })
 
-describe("a restart", () => {
+describe("a restart of the Raft core", () => {
   it("restores term, vote, log and commit index, and applies only unapplied entries", () => {
     const node = new Node({
       stored: entriesFrom(1, 1, 2, 2),
@@ -158,26 +158,26 @@ describe("a restart", () => {
     expect(node.status).toMatchObject({ commit: 2, applied: 2 })
   })
 
-  it("refuses a state machine that is ahead of the log", () => {
+  it("throws if the applied index is beyond the end of the log", () => {
     expect(() => new Node({ stored: entriesFrom(1, 1), applied: index(2) })).toThrow(
       "log been lost"
     )
   })
 })
 
-describe("options that contradict each other are refused", () => {
+describe("creating a Raft core", () => {
   it.each([
     { id: member(0) },
     { heartbeatTicks: 0 },
     { electionTicks: 3, heartbeatTicks: 3 },
     { inflightMessagesMax: 0 },
     { messageBytesMax: 10, inflightBytesMax: 9 }
-  ])("%o", (options) => {
+  ])("throws on invalid or contradictory options: %o", (options) => {
     expect(() => new Node(options)).toThrow()
   })
 })
 
-describe("transitions", () => {
+describe("Raft role transitions", () => {
   const state = () => {
     const log = new MemoryLog(Membership.make(members(1, 2, 3)))
     const { raft: _, ...node } = new Node()
@@ -210,7 +210,7 @@ describe("transitions", () => {
     expect(() => becomeLeader(follower)).toThrow("only a candidate")
   })
 
-  it("a leader does not campaign", () => {
+  it("making a leader a candidate or a pre-candidate throws", () => {
     const leader = state()
     becomeCandidate(leader)
     becomeLeader(leader)
@@ -218,7 +218,7 @@ describe("transitions", () => {
     expect(() => becomePreCandidate(leader)).toThrow("does not campaign")
   })
 
-  it("a term never goes back", () => {
+  it("becoming a follower in an earlier term throws", () => {
     const follower = state()
     becomeFollower(follower, term(5), undefined)
     expect(() => becomeFollower(follower, term(4), undefined)).toThrow("never decreases")
@@ -236,8 +236,8 @@ describe("transitions", () => {
   })
 })
 
-describe("messages that come late", () => {
-  it("an append of a replaced leader changes nothing", () => {
+describe("delayed Raft messages", () => {
+  it("the current leader ignores an append from the leader of an earlier term", () => {
     const [first, second, third] = cluster(3) as [Node, Node, Node]
     const nodes = [first, second, third]
     for (const node of [first, second, first]) {
@@ -263,7 +263,7 @@ describe("messages that come late", () => {
     expect(node.status).toMatchObject({ role: "Candidate", term: 2 })
   })
 
-  it("an answer from a non-member is refused", () => {
+  it("a leader refuses a heartbeat response from a non-member as unknownPeer", () => {
     const node = new Node().lead()
     const answer = {
       _tag: "HeartbeatResponse",
@@ -276,7 +276,7 @@ describe("messages that come late", () => {
     expect(node.raft.step({ ...answer, from: member(2) })).toBe("stepped")
   })
 
-  it("a candidate stays a follower if its own vote is persisted after it has lost the election", () => {
+  it("a node that has lost an election stays a follower when its vote for itself is persisted afterwards", () => {
     const node = new Node()
     node.raft.campaign()
     const ready = node.raft.ready()
@@ -291,15 +291,15 @@ describe("messages that come late", () => {
   })
 })
 
-describe("two leaders in one term", () => {
-  it("is a bug, and stops the leader that sees it", () => {
+describe("a leader that receives an append from another leader of its own term", () => {
+  it("throws, because a term has only one leader", () => {
     const node = new Node().lead()
     expect(() => node.receive(append(2, 1))).toThrow("a term has one leader")
   })
 })
 
 describe("renounceCandidacy", () => {
-  it("stops leading, and does not campaign, but votes and follows", () => {
+  it("makes a leader step down and stop campaigning, while it still votes and accepts entries", () => {
     const node = new Node({ checkQuorum: true }).lead()
     node.raft.renounceCandidacy()
     node.work()
@@ -317,7 +317,7 @@ describe("renounceCandidacy", () => {
     expect(node.applied.map(text)).toEqual(["", ""])
   })
 
-  it("can be undone, so that the node campaigns at the next election time-out", () => {
+  it("is undone by resumeCandidacy, so that the node campaigns at the next election time-out", () => {
     const node = new Node({ checkQuorum: true }).lead()
     node.raft.renounceCandidacy()
     node.tick(40)
@@ -329,8 +329,8 @@ describe("renounceCandidacy", () => {
   })
 })
 
-describe("a store that fails", () => {
-  it("passes its error to the driver, and nothing is appended or acknowledged", () => {
+describe("a Raft core whose log storage throws during an append", () => {
+  it("passes the error to its caller, and neither appends nor acknowledges the entries", () => {
     const node = new Node().lead()
     const failure = new Error("corrupt")
     const before = node.status

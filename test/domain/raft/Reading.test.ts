@@ -13,8 +13,8 @@ const confirm = (node: Node, from: number, readPosition: number) =>
     readPosition
   })
 
-describe("readIndex", () => {
-  it("is answered with the commit index of when it was asked, after a quorum has answered", () => {
+describe("a readIndex request", () => {
+  it("returns the commit index from the time of the request, once a quorum has answered a heartbeat", () => {
     const node = new Node({ voters: [1, 2, 3, 4, 5] }).lead()
     expect(node.raft.readIndex(7n)).toBe(true)
     const heartbeats = only("Heartbeat", node.work())
@@ -41,7 +41,7 @@ describe("readIndex", () => {
     expect(answers(node).map(({ requestId }) => requestId)).toEqual([1n, 2n, 3n, 4n])
   })
 
-  it("is repeated with every heartbeat until it is confirmed", () => {
+  it("is carried by every heartbeat until a quorum confirms it", () => {
     const node = new Node().lead()
     node.raft.readIndex(1n)
     node.work()
@@ -50,7 +50,7 @@ describe("readIndex", () => {
     expect(only("Heartbeat", node.tick()).map((each) => each.readPosition)).toEqual([0, 0])
   })
 
-  it("is not confirmed by a heartbeat answer without a read position", () => {
+  it("is not confirmed by a heartbeat response that refers to no read (readPosition 0)", () => {
     const node = new Node().lead()
     node.raft.readIndex(1n)
     node.work()
@@ -76,7 +76,7 @@ describe("readIndex", () => {
     expect(answers(node)).toEqual([{ requestId: 1n, index: 2 }])
   })
 
-  it("waits until a new leader has committed in its term", () => {
+  it("waits until a new leader has committed an entry of its own term", () => {
     const node = new Node({ stored: entriesFrom(1, 1), hardState: { term: term(1) } })
     node.raft.campaign()
     node.work()
@@ -90,7 +90,7 @@ describe("readIndex", () => {
     expect(answers(node)).toEqual([{ requestId: 1n, index: 2 }])
   })
 
-  it("is answered at once by a single voter, but only after it has committed in its term", () => {
+  it("is answered at once by a group's only voter, but only after it has committed an entry of its own term", () => {
     const node = new Node({
       voters: [1],
       stored: entriesFrom(1, 1, 1),
@@ -107,14 +107,14 @@ describe("readIndex", () => {
     expect(answers(node)).toHaveLength(2)
   })
 
-  it("on a single voter sends no heartbeat to the learners", () => {
+  it("is answered by a group's only voter without a heartbeat to the learners", () => {
     const node = new Node({ voters: [1], learners: [2] }).lead()
     node.raft.readIndex(1n)
     expect(only("Heartbeat", node.work())).toEqual([])
     expect(answers(node)).toHaveLength(1)
   })
 
-  it("can be requested through any member, including a learner", () => {
+  it("is answered on any member, including a follower and a learner", () => {
     const nodes = [...cluster(3, { learners: [4] }), new Node({ id: member(4), learners: [4] })]
     nodes[0]!.raft.campaign()
     settle(nodes)
@@ -133,7 +133,7 @@ describe("readIndex", () => {
       request: { requester: member(from), requestId: 1n }
     })
 
-  it("is confirmed by the voter that asks, if it and the leader are a quorum", () => {
+  it("from a follower is answered without a heartbeat round if that follower and the leader form a quorum", () => {
     const node = new Node().lead()
     const sent = ask(node, 2)
     expect(only("Heartbeat", sent)).toEqual([])
@@ -153,7 +153,7 @@ describe("readIndex", () => {
     }
   })
 
-  it("from a follower does not confirm other pending reads", () => {
+  it("from a follower does not count as that follower's confirmation of the leader's other pending reads", () => {
     const node = new Node().lead()
     node.raft.readIndex(7n)
     node.work()
@@ -190,7 +190,7 @@ describe("readIndex", () => {
   })
 })
 
-it("answersFromNow reports which members have answered since the call, until the term ends", () => {
+it("a leader's answersFromNow reports which members have answered a heartbeat sent after the call, and reports none once the term ends", () => {
   const node = new Node().lead()
   node.raft.readIndex(1n)
   const hasAnswered = node.raft.answersFromNow()

@@ -35,7 +35,7 @@ describe("a membership change", () => {
     expect(node.status.membership.voters).toEqual([1, 2, 3, 4])
   })
 
-  it("lets the leader send to a new member at once", () => {
+  it("that adds a member makes the leader send it an append as soon as the change is applied", () => {
     const node = leading()
     propose(node, "auto", ["addVoter", 4])
     node.work()
@@ -54,7 +54,7 @@ describe("a membership change", () => {
     expect(node.status.commit).toBe(3)
   })
 
-  it("that removes a voter commits at once what the smaller quorum holds", () => {
+  it("that removes a voter makes the leader commit the entries that the smaller quorum already holds", () => {
     const node = leading({ voters: [1, 2] })
     propose(node, "auto", ["remove", 2])
     node.work()
@@ -64,7 +64,7 @@ describe("a membership change", () => {
     expect(node.status).toMatchObject({ commit: 3, membership: { voters: [1] } })
   })
 
-  it("that advances the commit index sends the new index to the followers", () => {
+  it("that commits entries by shrinking the quorum makes the leader send the new commit index to the followers", () => {
     const node = leading({ voters: [1, 2, 3, 4] })
     propose(node, "auto", ["remove", 4])
     node.work()
@@ -95,14 +95,14 @@ describe("a membership change", () => {
     expect(node.status.progress.get(member(4))).toMatchObject({ match: 3 })
   })
 
-  it("forgets a member that is removed", () => {
+  it("that removes a member makes the leader stop tracking its progress and ignore its acknowledgements", () => {
     const node = leading()
     change(node, "auto", ["remove", 3])
     expect([...node.status.progress.keys()]).toEqual([1, 2])
     expect(node.acknowledge(3, 9)).toEqual([])
   })
 
-  it("ends a transfer to a member that is removed", () => {
+  it("that removes the target of a pending leadership transfer cancels the transfer", () => {
     const node = leading()
     propose(node, "auto", ["remove", 3])
     node.work()
@@ -114,7 +114,7 @@ describe("a membership change", () => {
 })
 
 describe("a joint configuration", () => {
-  it("needs both majorities to commit", () => {
+  it("commits an entry only once a majority of both the old and the new voters holds it", () => {
     const node = leading({ voters: [1, 2, 3] })
     change(node, "explicit", ["addVoter", 4], ["addVoter", 5], ["remove", 2], ["remove", 3])
     expect(node.status.membership).toMatchObject({
@@ -130,7 +130,7 @@ describe("a joint configuration", () => {
     expect(node.status.commit).toBe(3)
   })
 
-  it("that was entered in explicit mode lasts until another membership change ends it", () => {
+  it("that was entered with the transition `explicit` lasts until another membership change ends it", () => {
     const node = leading()
     change(node, "explicit", ["remove", 3])
     node.tick(5)
@@ -139,7 +139,7 @@ describe("a joint configuration", () => {
     expect(node.status.membership).toEqual(Membership.make(members(1, 2)))
   })
 
-  it("that was entered in implicit mode is ended automatically by the leader", () => {
+  it("that was entered with the transition `implicit` is ended automatically by the leader", () => {
     const node = leading()
     propose(node, "implicit", ["addVoter", 4])
     node.work()
@@ -177,7 +177,7 @@ describe("a joint configuration", () => {
     }
   )
 
-  it("is left after a leadership transfer that timed out", () => {
+  it("is not ended during a leadership transfer, but is ended after the transfer times out and a write follows", () => {
     const node = leading()
     propose(node, "implicit", ["addVoter", 4])
     node.work()
@@ -192,7 +192,7 @@ describe("a joint configuration", () => {
   })
 })
 
-describe("a leader that is removed", () => {
+describe("a leader that is removed from the voters", () => {
   const removed = (stepDownOnRemoval: boolean) => {
     const node = leading({ stepDownOnRemoval })
     propose(node, "auto", ["remove", 1])
@@ -211,7 +211,7 @@ describe("a leader that is removed", () => {
     expect(node.status.role).toBe("Follower")
   })
 
-  it("keeps leading without counting itself if stepDownOnRemoval is off", () => {
+  it("keeps leading if stepDownOnRemoval is off, but does not count itself in the quorum", () => {
     const node = removed(false)
     expect(node.status).toMatchObject({ role: "Leader", commit: 2 })
     node.acknowledge(2, 3)
@@ -221,15 +221,15 @@ describe("a leader that is removed", () => {
     expect(node.raft.propose([draft("b")])._tag).toBe("NotMember")
   })
 
-  it("steps down as well when it is made a learner", () => {
+  it("steps down even if it stays in the group as a learner", () => {
     const node = leading()
     change(node, "auto", ["addLearner", 1])
     expect(node.status).toMatchObject({ role: "Follower", membership: { learners: [1] } })
   })
 })
 
-describe("a node that joins", () => {
-  it("waits for the leader, and takes part once it has the configuration", () => {
+describe("a joining node with an empty configuration", () => {
+  it("does not campaign until the leader's snapshot lists it as a voter", () => {
     const node = new Node({ id: member(4), membership: Membership.empty })
     node.tick(100)
     expect(node.status).toMatchObject({ role: "Follower", term: 0 })

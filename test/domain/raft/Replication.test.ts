@@ -63,7 +63,7 @@ describe("a follower whose log the leader is probing for a matching entry", () =
     expect(only("Append", node.propose("b"))).toEqual([])
   })
 
-  it("is replicated to once it has answered", () => {
+  it("is streamed the remaining entries once it acknowledges a probe", () => {
     const node = elected()
     node.raft.propose([draft("a"), draft("b")])
     const appends = only("Append", node.acknowledge(2, 1)).filter(({ to }) => to === 2)
@@ -71,7 +71,7 @@ describe("a follower whose log the leader is probing for a matching entry", () =
     expect(appends.flatMap(({ entries }) => entries.map((each) => each.index))).toEqual([2, 3])
   })
 
-  it("that is far behind receives a bounded burst for each answer, until it has caught up", () => {
+  it("gets a limited number of bytes per acknowledgement if it is far behind, until it has caught up", () => {
     const content = "x".repeat(kibibyte)
     const stored = Array.from({ length: 12 * 1024 }, (_, offset) => entry(1, offset + 1, content))
     const node = elected({ stored, hardState: { term: term(1) }, messageBytesMax: mebibyte })
@@ -100,7 +100,7 @@ describe("a follower whose log the leader is probing for a matching entry", () =
     expect(probe?.previous).toEqual(at(1, 1))
   })
 
-  it("refuses an append with a hint that skips whole terms of its log", () => {
+  it("refuses a mismatching append with a hint that skips all its entries of terms later than the probed term", () => {
     const stored = entriesFrom(1, 1, 3, 3, 4, 4, 5, 5, 5, 6)
     const node = new Node({ stored, hardState: { term: term(6) } })
     const [answer] = node.receive(append(2, 7, { previous: at(3, 8) }))
@@ -115,7 +115,7 @@ describe("a follower to which the leader streams entries", () => {
     return node
   }
 
-  it("gets appends without answering them, up to the limit on unacknowledged appends", () => {
+  it("gets further appends before it has acknowledged earlier ones, up to the limit on unacknowledged appends", () => {
     const node = replicating()
     const counts = ["a", "b", "c", "d", "e"].map(
       (content) => only("Append", node.propose(content)).filter(({ to }) => to === 2).length
@@ -154,7 +154,7 @@ describe("a follower to which the leader streams entries", () => {
     expect([count(), count(), count()]).toEqual([1, 1, 0])
   })
 
-  it("gets entries in appends of limited size", () => {
+  it("gets the entries split into appends of at most messageBytesMax", () => {
     const node = elected({ messageBytesMax: 2 * size })
     node.raft.propose(["a", "b", "c", "d", "e"].map((content) => draft(content)))
     const appends = only("Append", node.acknowledge(2, 1)).filter(
@@ -163,7 +163,7 @@ describe("a follower to which the leader streams entries", () => {
     expect(appends.map(({ entries }) => entries.length)).toEqual([2, 2, 1])
   })
 
-  it("is probed again when it is unreachable or refuses", () => {
+  it("goes back to being probed for a matching entry if it is reported unreachable or refuses an append", () => {
     const node = replicating()
     node.propose("a")
     node.raft.reportUnreachable(member(2))
@@ -174,7 +174,7 @@ describe("a follower to which the leader streams entries", () => {
     expect(flowOf(other, 2)).toMatchObject({ flow: "Probe", match: 1, next: 2, isPaused: true })
   })
 
-  it("keeps its progress when an outdated refusal arrives", () => {
+  it("keeps its match and next index on the leader when an outdated refusal of an append arrives", () => {
     const node = replicating()
     node.propose("a")
     node.acknowledge(2, 2)
@@ -204,7 +204,7 @@ describe("a member that needs compacted entries", () => {
     return { node, snapshot }
   }
 
-  it("is sent a snapshot, and nothing else meanwhile", () => {
+  it("is sent a snapshot, and no appends while the snapshot is pending", () => {
     const { node, snapshot } = compacted()
     const sent = node.receive(reject(3, 2, at(0, 0)))
     expect(only("InstallSnapshot", sent)).toMatchObject([{ to: 3, snapshot }])
@@ -213,21 +213,21 @@ describe("a member that needs compacted entries", () => {
     expect(only("Append", node.receive(heartbeatResponse(3)))).toEqual([])
   })
 
-  it("stays in probing while the leader has no snapshot to send", () => {
+  it("stays in the Probe state while the leader has no snapshot to send", () => {
     const { node } = compacted()
     node.log.snapshotToSend = () => undefined
     expect(only("InstallSnapshot", node.receive(reject(3, 2, at(0, 0))))).toEqual([])
     expect(flowOf(node, 3)).toMatchObject({ flow: "Probe", next: 2, match: 1 })
   })
 
-  it("receives appends again as soon as it has caught up to the start of the log", () => {
+  it("returns to normal replication as soon as it acknowledges the last compacted entry, even with a snapshot pending", () => {
     const { node } = compacted()
     node.receive(reject(3, 2, at(0, 0)))
     node.acknowledge(3, 3)
     expect(flowOf(node, 3)).toMatchObject({ flow: "Replicate", match: 3 })
   })
 
-  it("is probed after the snapshot if it was delivered, and after its last match if not", () => {
+  it("is next sent the entries after the snapshot if its delivery succeeded, and those after its match index if it failed", () => {
     for (const [outcome, next] of [
       ["delivered", 5],
       ["failed", 2]
@@ -249,7 +249,7 @@ describe("a member that is sent a snapshot", () => {
     snapshot: { ...at(termOf, indexOf), membership: of }
   })
 
-  it("replaces its log and its configuration, and acknowledges after it was installed", () => {
+  it("replaces its log and its configuration, and acknowledges in the same Ready that installs the snapshot", () => {
     const node = new Node({ stored: entriesFrom(1, 1, 1) })
     node.raft.step({ ...install(5), to: node.id } as Parameters<typeof node.raft.step>[0])
     const ready = node.raft.ready()
@@ -266,13 +266,13 @@ describe("a member that is sent a snapshot", () => {
     expect(node.status.membership).toEqual(membership)
   })
 
-  it("ignores an old snapshot, and answers with its commit index", () => {
+  it("ignores the snapshot if it is not beyond the member's commit index, and answers with that commit index", () => {
     const node = new Node({ stored: entriesFrom(1, 1, 1, 1), hardState: { commit: index(3) } })
     expect(node.receive(install(3))).toMatchObject([{ index: 3 }])
     expect(node.readies.flatMap(({ snapshot }) => snapshot ?? [])).toEqual([])
   })
 
-  it("only advances its commit index if its log already covers the snapshot", () => {
+  it("keeps its log and just advances its commit index if it already has the snapshot's last entry", () => {
     const node = new Node({ stored: entriesFrom(1, 1, 1, 1) })
     expect(node.receive(install(2))).toMatchObject([{ index: 2 }])
     expect(node.status).toMatchObject({
@@ -288,7 +288,7 @@ describe("a member that is sent a snapshot", () => {
     expect(node.status).toMatchObject({ commit: 0, lastIndex: 1 })
   })
 
-  it("then receives the entries after the snapshot", () => {
+  it("receives the entries that follow the snapshot once it has installed the snapshot", () => {
     const leader = elected()
     for (const content of ["a", "b"]) leader.propose(content)
     leader.acknowledgeAll(2)

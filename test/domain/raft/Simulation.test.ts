@@ -37,7 +37,7 @@ describe("a simulated Raft cluster", () => {
     { voters: 3, spares: 3, seeds: 150, steps: 3000 }
   ]
   it.each(groups)(
-    "is safe after every step, and recovers: $voters voters, $spares spares",
+    "keeps Raft's safety invariants under random faults, and makes progress afterwards: $voters voters, $spares nodes that may join",
     ({ seeds, spares, steps, voters }) => {
       const outcomes = seedsUntil(seeds).map((seed) => runSeed({ seed, voters, spares, steps }))
       if (onlySeed !== undefined) return
@@ -55,7 +55,7 @@ describe("a simulated Raft cluster", () => {
   })
 })
 
-describe("the checks notice a planted bug", () => {
+describe("the Raft simulation's safety checks detect a planted bug", () => {
   /** This is more seeds than any bug should need. The search ends at the first seed that detects the bug. */
   const seedsMax = 2000
 
@@ -95,7 +95,7 @@ describe("the checks notice a planted bug", () => {
     ["readsWithoutQuorum", { voters: 3, spares: 0 }, /may read at/],
     ["learnsCommittedOfAnyTerm", { voters: 3, spares: 0 }, /another entry|hold it|in the log|lacks/]
   ]
-  it.for(inCore)("in the core: %s", ([plantedBug, cluster, broken]) => {
+  it.for(inCore)("in the Raft core: %s", ([plantedBug, cluster, broken]) => {
     const plan = { ...cluster, steps: 4000, bugs: { plantedBug } }
     const violation = firstViolation(plan, promising[plantedBug] ?? []) ?? firstViolation(plan)
     expect(violation?.message).toMatch(broken)
@@ -106,8 +106,11 @@ describe("the checks notice a planted bug", () => {
     ["forgetsVote", /voted for|lead in term/],
     ["losesLastWrite", /term .* went back|hold it|in the log|lacks/]
   ]
-  it.each(inDriver)("in the driver: %s", (driverBug, broken) => {
-    const plan = { voters: 3, spares: 0, steps: 4000, bugs: { driverBug } }
-    expect(firstViolation(plan)?.message).toMatch(broken)
-  })
+  it.each(inDriver)(
+    "in the code that persists and sends the core's output: %s",
+    (driverBug, broken) => {
+      const plan = { voters: 3, spares: 0, steps: 4000, bugs: { driverBug } }
+      expect(firstViolation(plan)?.message).toMatch(broken)
+    }
+  )
 })

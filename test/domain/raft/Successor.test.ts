@@ -27,7 +27,7 @@ const successor = (peers: Readonly<Record<number, PeerStatus>>, learners: Array<
     progress: new Map(Object.entries(peers).map(([number, status]) => [id(+number), status]))
   })
 
-describe("the successor of a leader that stops", () => {
+describe("the target that a stopping leader picks for its leadership transfer", () => {
   it("is the most up-to-date voter among those that answered recently", () => {
     expect(successor({ 1: peer(9), 2: peer(7), 3: peer(8) })).toBe(3)
     expect(successor({ 1: peer(9), 2: peer(7), 3: peer(8, false) })).toBe(2)

@@ -11,7 +11,7 @@ const ledCluster = (options = {}) => {
 
 describe("transferLeadership", () => {
   it.each([{}, { checkQuorum: true, preVote: true }])(
-    "makes an up-to-date voter the leader at once, with %o",
+    "makes an up-to-date voter the leader at once, with the Raft options %o",
     (options) => {
       const nodes = ledCluster(options)
       nodes[0].raft.transferLeadership(member(2))
@@ -24,14 +24,14 @@ describe("transferLeadership", () => {
     }
   )
 
-  it("may be asked of any member", () => {
+  it("makes the target the leader even if it is called on a follower", () => {
     const nodes = ledCluster()
     nodes[2].raft.transferLeadership(member(2))
     settle(nodes)
     expect(nodes[1].status.role).toBe("Leader")
   })
 
-  it("first brings a slow voter up to date", () => {
+  it("sends TimeoutNow to a lagging target only once the target has caught up", () => {
     const nodes = ledCluster()
     const [leader, slow] = nodes
     leader.propose("a")
@@ -41,7 +41,7 @@ describe("transferLeadership", () => {
     expect(only("TimeoutNow", leader.acknowledge(2, 2))).toMatchObject([{ to: slow.id }])
   })
 
-  it("repeats the order to campaign if the voter has missed it", () => {
+  it("sends TimeoutNow again if the first message to the target was lost", () => {
     const nodes = ledCluster()
     nodes[0].raft.transferLeadership(member(2))
     expect(only("TimeoutNow", nodes[0].work())).toHaveLength(1)
@@ -50,7 +50,7 @@ describe("transferLeadership", () => {
     expect(nodes[1].status.role).toBe("Leader")
   })
 
-  it("ends after an election time-out, and the leader goes on", () => {
+  it("is abandoned after an election time-out, and the leader accepts proposals again", () => {
     const node = new Node().lead()
     node.raft.transferLeadership(member(2))
     expect(node.status.transferee).toBe(2)
@@ -79,7 +79,7 @@ describe("transferLeadership", () => {
     expect(node.status.transferee).toBeUndefined()
   })
 
-  it.each([4, 9])("is ignored for node %i, which is not a voter", (to) => {
+  it.each([4, 9])("is ignored if the target is a learner or a non-member: node %i", (to) => {
     const node = new Node({ learners: [4] }).lead()
     node.raft.transferLeadership(member(to))
     expect(node.work()).toEqual([])

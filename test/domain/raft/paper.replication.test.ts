@@ -20,7 +20,7 @@ const positionsOf = (entries: ReadonlyArray<Entry>) =>
   entries.map((each) => [each.index, each.term])
 
 describe("§3.5 log replication", () => {
-  it("a leader appends a proposal and sends it to all, naming the entry before it", () => {
+  it("a leader appends a proposal and sends it to all followers, with the term and index of the previous entry", () => {
     const node = new Node().lead()
     const appends = only("Append", node.propose("some"))
     expect(appends.map(({ to }) => to)).toEqual([2, 3])
@@ -32,7 +32,7 @@ describe("§3.5 log replication", () => {
     expect(node.status.commit).toBe(1)
   })
 
-  it("a safely replicated entry is committed and applied, and the followers learn of the commit", () => {
+  it("an entry that a majority holds is committed and applied, and the leader sends the new commit index to the followers", () => {
     const node = new Node().lead()
     node.propose("some")
     const after = node.acknowledge(2, 2)
@@ -54,7 +54,7 @@ describe("§3.5 log replication", () => {
     [5, [2, 3, 4, 5], true]
   ]
   it.each(acknowledgements)(
-    "with %i voters and acknowledgements from %j, an entry is committed: %s",
+    "an entry is committed only once a majority holds it (voters: %i, acknowledging followers: %j, committed: %s)",
     (count, by, expected) => {
       const node = new Node({ voters: voters(count) }).lead()
       node.propose("some")
@@ -64,7 +64,7 @@ describe("§3.5 log replication", () => {
   )
 
   it.each([[[]], [[2]], [[1, 2]], [[1]]])(
-    "committing an entry commits all before it, also those of earlier leaders: %j",
+    "committing an entry also commits all entries of earlier leaders before it (their terms: %j)",
     (terms: Array<number>) => {
       const stored = entriesFrom(1, ...terms)
       const node = new Node({ stored, hardState: { term: term(2) } }).lead()
@@ -96,7 +96,7 @@ describe("§3.5 log replication", () => {
     [at(3, 3), 3, at(2, 2)]
   ]
   it.each(matches)(
-    "a follower answers an append after the position %o with the index %i and the rejection hint %o",
+    "a follower rejects an append with a hint unless it has the previous entry (previous: %o, answered index: %i, hint: %o)",
     (previous, answer, hint) => {
       const node = new Node({ stored, hardState: { commit: index(1) } })
       const [response] = node.receive(append(2, 2, { previous }))
@@ -119,7 +119,7 @@ describe("§3.5 log replication", () => {
     [at(0, 0), [3], [3], [3]]
   ]
   it.each(conflicts)(
-    "a follower merges an append after %o with the terms %j, and writes only new entries",
+    "a follower replaces conflicting entries, and persists only the entries that it lacked (append after %o, with the terms %j)",
     (previous, terms, log, written) => {
       const node = new Node({ stored, hardState: { term: term(2) } })
       node.receive(append(2, 5, { previous, entries: entriesFrom(previous.index + 1, ...terms) }))

@@ -65,7 +65,7 @@ describe("§3.3 terms", () => {
     expect(node.status).toMatchObject({ term: 2, role: "Follower", leader: 2, vote: undefined })
   })
 
-  it("a request of an earlier term is refused: nothing changes", () => {
+  it("a server ignores an append or a vote request of an earlier term", () => {
     const node = new Node({ hardState: { term: term(2) } })
     node.receive(append(2, 1, { entries: entriesFrom(1, 1), commit: index(1) }))
     node.receive(requestVote(3, 1))
@@ -128,7 +128,7 @@ describe("§3.4 leader election", () => {
     }
   )
 
-  it("a voter's second answer does not count", () => {
+  it("a candidate does not count the same voter's vote twice", () => {
     const node = campaigning({ voters: voters(5) })
     node.receive(vote(2, 1, true))
     node.receive(vote(2, 1, true))
@@ -144,7 +144,7 @@ describe("§3.4 leader election", () => {
     [3, 2, false]
   ]
   it.each(ballots)(
-    "a server that voted for %s answers a vote request from %i in the same term with granted: %s",
+    "a server votes for at most one candidate per term (voted for: %s, candidate: %i, granted: %s)",
     (voted, candidateId, granted) => {
       const vote = voted === undefined ? undefined : member(voted)
       const node = new Node({ hardState: { term: term(1), vote } })
@@ -154,7 +154,7 @@ describe("§3.4 leader election", () => {
   )
 
   it.each([1, 2])(
-    "a candidate becomes a follower on a message from a leader of term %i",
+    "a candidate in term 1 becomes a follower on an append from a leader of term %i",
     (inTerm) => {
       const node = campaigning()
       node.receive(append(2, inTerm))
@@ -165,7 +165,7 @@ describe("§3.4 leader election", () => {
   it.each([
     ["followers", (node: Node) => following(2, 1, { id: node.id, ...jittered(node.id) })],
     ["candidates", (node: Node) => campaigning({ id: node.id, ...jittered(node.id) })]
-  ])("%s choose their time-outs at random within the interval", (_, make) => {
+  ])("%s choose their election time-outs at random from the whole configured range", (_, make) => {
     const node = make(new Node())
     const seen = new Set<number>()
     for (let round = 0; round < 500; round++) {
@@ -207,14 +207,17 @@ describe("§3.6.1 election restriction", () => {
   it.each([
     [[1], 2],
     [[1, 2], 3]
-  ])("a vote request carries the position of the last entry: %j", (terms, nextTerm) => {
-    const node = new Node()
-    node.receive(append(2, nextTerm - 1, { entries: entriesFrom(1, ...terms) }))
-    const requests = only("Vote", node.tick(10))
-    expect(requests.map(({ last, term, to }) => [to, term, last])).toEqual(
-      [2, 3].map((to) => [to, nextTerm, at(terms.at(-1)!, terms.length)])
-    )
-  })
+  ])(
+    "a vote request carries the term and index of the candidate's last entry (terms in its log: %j)",
+    (terms, nextTerm) => {
+      const node = new Node()
+      node.receive(append(2, nextTerm - 1, { entries: entriesFrom(1, ...terms) }))
+      const requests = only("Vote", node.tick(10))
+      expect(requests.map(({ last, term, to }) => [to, term, last])).toEqual(
+        [2, 3].map((to) => [to, nextTerm, at(terms.at(-1)!, terms.length)])
+      )
+    }
+  )
 
   const restrictions: Array<[ReadonlyArray<number>, ReturnType<typeof at>, boolean]> = [
     [[1], at(1, 1), true],
@@ -228,7 +231,7 @@ describe("§3.6.1 election restriction", () => {
     [[1, 2], at(1, 3), false]
   ]
   it.each(restrictions)(
-    "a voter whose log has the terms %j answers a candidate whose log ends at %o with granted: %s",
+    "a voter grants its vote only to a log at least as up-to-date as its own (own terms: %j, candidate's last entry: %o, granted: %s)",
     (terms, last, granted) => {
       const node = new Node({ stored: entriesFrom(1, ...terms) })
       expect(node.receive(requestVote(2, 3, last))).toMatchObject([
@@ -251,7 +254,7 @@ describe("§3.6.2 committing entries from previous terms", () => {
     [2, 0],
     [3, 3]
   ])(
-    "if a majority holds index %i, the commit index is %i: only entries of the leader's term count",
+    "a leader commits only once a majority holds an entry of its own term (majority holds index %i, commit index: %i)",
     (held, commit) => {
       const node = elected()
       node.acknowledge(2, held)
@@ -267,7 +270,7 @@ describe("§3.6.2 committing entries from previous terms", () => {
 })
 
 describe("§3.8 persisted state", () => {
-  it("a vote is in the same Ready as the synced write that stores it", () => {
+  it("a granted vote is handed out for sending in the same Ready batch that requires syncing the vote to disk", () => {
     const node = new Node()
     node.raft.step({ ...requestVote(2, 1), to: node.id })
     const ready = node.raft.ready()
@@ -278,7 +281,7 @@ describe("§3.8 persisted state", () => {
     })
   })
 
-  it("an acknowledgement is in the same Ready as the synced write of its entries", () => {
+  it("an append's acknowledgement is handed out for sending in the same Ready batch that requires syncing its entries to disk", () => {
     const node = following(2, 1)
     const entries = entriesFrom(1, 1, 1)
     node.raft.step({ ...append(2, 1, { entries }), to: node.id } as Message)
@@ -290,7 +293,7 @@ describe("§3.8 persisted state", () => {
     })
   })
 
-  it("a member votes the same way after a restart", () => {
+  it("a restarted member grants its vote in the same term only to the candidate that it voted for before", () => {
     const before = new Node()
     before.receive(requestVote(2, 1))
     const after = new Node({ hardState: before.log.hardState })
@@ -300,7 +303,7 @@ describe("§3.8 persisted state", () => {
 })
 
 describe("§10.2.1 writing to the leader's disk in parallel", () => {
-  it("a leader counts its own copy only once it is persisted", () => {
+  it("a leader counts its own copy of an entry towards the quorum only once the copy is persisted", () => {
     const node = new Node({ voters: [1] })
     node.raft.campaign()
     node.work()

@@ -17,7 +17,7 @@ const right = "committed cfg=(1,2,3) idx=(10,20,_)\n----\n10\n"
 const wrong = "committed cfg=(1,2,3) idx=(10,20,_)\n----\n20\n"
 
 describe("the runner of etcd's test scripts", () => {
-  it("passes where the result is the expected one, and fails where it is not", () => {
+  it("passes each command whose output matches the script's expected output, and fails the others", () => {
     expect(verdicts(`# a comment\n${right}\n${wrong}\n${right}`)).toEqual([
       "passed",
       "failed",
@@ -38,7 +38,7 @@ describe("the runner of etcd's test scripts", () => {
     expect(verdicts(script[1]!)).toEqual(["failed"])
   })
 
-  it("ignores log lines when it compares output, and nothing else", () => {
+  it("ignores logger lines such as INFO when it compares output, but fails on any other difference", () => {
     const add = "add-nodes 1 voters=(1) index=2\n----\nINFO any wording\n"
     const log = (is: string) => `raft-log 1\n----\n${is}\n`
     const empty = "log is empty: first index=3, last index=2"
@@ -55,9 +55,9 @@ describe("the runner of etcd's test scripts", () => {
 
   it.each([
     ["no separator", "committed cfg=(1) idx=(1)\n1\n"],
-    ["an open bracket", "committed cfg=(1 idx=1\n----\n1\n"],
-    ["an open frame", "committed cfg=(1) idx=(1)\n----\n----\n1\n"]
-  ])("fails where the file cannot be read: %s", (_name, text) => {
+    ["an unclosed bracket", "committed cfg=(1 idx=1\n----\n1\n"],
+    ["an unclosed block of expected output", "committed cfg=(1) idx=(1)\n----\n----\n1\n"]
+  ])("fails a script with a syntax error: %s", (_name, text) => {
     expect(only(text)).toMatchObject({ verdict: "failed", line: 1 })
   })
 
@@ -66,7 +66,7 @@ describe("the runner of etcd's test scripts", () => {
     expect(verdicts(`${framed}\n${right}`)).toEqual(["passed", "passed"])
   })
 
-  it("skips a deliberately unsupported feature, and the rest of its file", () => {
+  it("skips a command that needs a deliberately unsupported feature, and the rest of that script", () => {
     const async = "add-nodes 1 voters=(1) async-storage-writes=true\n----\nok\n"
     const stanzas = Script.run(`${async}\nraft-log 1\n----\nok\n`)
     expect(stanzas.map(({ verdict }) => verdict)).toEqual(["skipped", "skipped"])
@@ -74,7 +74,7 @@ describe("the runner of etcd's test scripts", () => {
   })
 })
 
-describe("npm run interop", () => {
+describe("npm run interop, which runs etcd's Raft test scripts,", () => {
   const program = fileURLToPath(new URL("../../../../scripts/interop.ts", import.meta.url))
   const run = (files: Readonly<Record<string, string>>) => {
     const directory = mkdtempSync(join(tmpdir(), "sealog-interop-"))
@@ -85,7 +85,7 @@ describe("npm run interop", () => {
     return { code: ended.status, last: ended.stdout.trimEnd().split("\n").at(-1) }
   }
 
-  it("exits 0 only if every stanza passes", () => {
+  it("exits 0 if every command of every script passes, and 1 if a command fails", () => {
     expect(run({ "a.txt": right, "more/b.txt": `${right}\n${right}` })).toEqual({
       code: 0,
       last: "files 2 passed, stanzas 3 passed, 0 failed, 0 skipped"
@@ -97,7 +97,7 @@ describe("npm run interop", () => {
   })
 
   it.each([{}, { "README.md": right }, { "a.txt": "# nothing\n" }])(
-    "exits 1 for a folder without stanzas: %j",
+    "exits 1 for a folder without any script commands, with the files %j",
     (files) => {
       expect(run(files)).toEqual({
         code: 1,

@@ -11,13 +11,13 @@ import * as Folder from "./Folder.ts"
 const folder = process.env.RAFT_TESTDATA
 const files = folder === undefined ? [] : Folder.filesOf(folder)
 
-describe("etcd's scripts", () => {
-  it("are in the folder", (context) => {
+describe("etcd's Raft test scripts", () => {
+  it("are found in the folder that RAFT_TESTDATA names", (context) => {
     context.skip(folder === undefined, "RAFT_TESTDATA is not set; see docs/internals/testing.md")
     expect(files, `the scripts in ${folder}`).not.toEqual([])
   })
 
-  it.for(files)("$name passes", (file) => {
+  it.for(files)("produce their expected output on this Raft core: $name", (file) => {
     const stanzas = Folder.run(file)
     expect(stanzas.length).toBeGreaterThan(0)
     for (const { line, reason, verdict } of stanzas) {
