@@ -44,7 +44,7 @@ const golden: ReadonlyArray<readonly [AdmissionAnswer.AdmissionAnswer, Buffer]> 
 ]
 
 describe("the answer to a node's request for admission", () => {
-  it("replaces control characters in the reason for a wait, so that the reason can be read", () => {
+  it("is encoded with spaces instead of control characters in the text that explains why the node must wait", () => {
     const waiting = { _tag: "Waiting", leader: undefined } as const
     const bytes = AdmissionAnswer.encode({ ...waiting, why: "one\ntwo\u001b" })
     expect(Result.getOrThrow(AdmissionAnswer.decode(bytes))).toEqual({
@@ -53,7 +53,7 @@ describe("the answer to a node's request for admission", () => {
     })
   })
 
-  it("is the golden bytes", () => {
+  it("encodes to the expected bytes, and decodes back", () => {
     for (const [answer, bytes] of golden) {
       expect(AdmissionAnswer.encode(answer)).toEqual(bytes)
       expect(Result.getOrThrow(AdmissionAnswer.decode(bytes))).toEqual(answer)
@@ -61,7 +61,7 @@ describe("the answer to a node's request for admission", () => {
     expect(golden).toHaveLength(5 + AdmissionAnswer.reasons.length)
   })
 
-  it("has only refusal messages that the reference documents", () => {
+  it("uses only refusal messages that docs/reference/node-errors.md documents", () => {
     const reference = readFileSync("docs/reference/node-errors.md", "utf8").replaceAll("`", "")
     const texts = [
       ...Object.values(AdmissionAnswer.refusals).map((text) => text.split(";")[0]!),
@@ -70,7 +70,7 @@ describe("the answer to a node's request for admission", () => {
     expect(texts.filter((text) => !reference.includes(text))).toEqual([])
   })
 
-  it("reports an unknown version differently from damage", () => {
+  it("fails to decode with unknownVersion for a later version, and with unknownTag for an invalid tag", () => {
     expect(AdmissionAnswer.decode(hex("5345414c4f4741 03 01"))).toMatchObject({
       failure: { reason: "unknownVersion" }
     })
@@ -80,7 +80,7 @@ describe("the answer to a node's request for admission", () => {
   })
 })
 
-describeTotalDecoder("admission", {
+describeTotalDecoder("response to a request for admission", {
   decode: AdmissionAnswer.decode,
   encode: AdmissionAnswer.encode,
   valid: golden.map(([, bytes]) => bytes),

@@ -12,7 +12,7 @@ const reasonOf = (text: string, own = "n1") =>
   BootstrapList.refusalOf(parsed(text), NodeName.make(own))?.reason
 
 describe("a bootstrap list", () => {
-  it("is read as it is written, founder first", () => {
+  it("is parsed into node names and addresses in the written order", () => {
     expect(parsed("n1=127.0.0.1:1, b.c=[::1]:65535,n_3=localhost:3")).toEqual([
       { nodeName: "n1", address: { host: "127.0.0.1", port: 1 } },
       { nodeName: "b.c", address: { host: "::1", port: 65535 } },
@@ -25,7 +25,7 @@ describe("a bootstrap list", () => {
     expect(others.filter((text) => BootstrapList.parse(text) !== undefined)).toEqual([])
   })
 
-  it("is refused if no cluster can be founded from it", () => {
+  it("is refused if it has too many nodes, port 0, a repeated name or address, or lacks the node's own name", () => {
     const eight = Array.from({ length: 8 }, (_, at) => `n${at + 1}=h:${at + 1}`)
     expect(reasonOf(eight.join(","))).toBe("tooMany")
     expect(reasonOf(eight.slice(0, 7).join(","))).toBeUndefined()

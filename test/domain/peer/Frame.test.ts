@@ -18,8 +18,8 @@ function read(pieces: ReadonlyArray<Uint8Array>, reader = new Frame.FrameReader(
   return frames
 }
 
-describe("frames", () => {
-  it("are the golden bytes", () => {
+describe("the frames of a peer connection", () => {
+  it("are encoded and decoded as length, type and body", () => {
     // length 4 (type and three bytes), type 4, the body.
     expect(bytesOf({ type: "messages", body: hex("aabbcc") })).toEqual(hex("00000004 04 aabbcc"))
     expect(read([hex("00000001 03 00000002 01 ff")])).toEqual([
@@ -28,7 +28,7 @@ describe("frames", () => {
     ])
   })
 
-  it("are the same however the stream is cut", () => {
+  it("decode identically however the byte stream is split into chunks", () => {
     const numbers = seededNumbers(7)
     const types = ["hello", "welcome", "refusal", "messages"] as const
     for (let round = 0; round < 200; round++) {
@@ -47,7 +47,7 @@ describe("frames", () => {
     }
   })
 
-  it("do not copy a body that arrived in one piece", () => {
+  it("are decoded without copying the body if it arrived in a single chunk", () => {
     const stream = bytesOf({ type: "messages", body: Buffer.alloc(1000, 1) })
     const pushed = new Frame.FrameReader().push(stream)
     if (pushed._tag === "Failure") return expect.unreachable()

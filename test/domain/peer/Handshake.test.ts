@@ -51,13 +51,13 @@ const refusal = (changed: Partial<Handshake.Local>) =>
   Handshake.refusalOf(greeting, local(changed))?.reason
 
 describe("the greeting that starts a peer connection", () => {
-  it("is the golden bytes", () => {
+  it("encodes to the expected bytes, and decodes back", () => {
     expect(Handshake.encode(greeting)).toEqual(golden)
     expect(Result.getOrThrow(Handshake.decode(golden))).toEqual(greeting)
     expect(golden.length).toBeLessThanOrEqual(Handshake.bytesMax)
   })
 
-  it("appends its vouchers to the plain encoding, and is refused with too many", () => {
+  it("is encoded as version 2 with its vouchers at the end, and fails to decode with more than 16 vouchers", () => {
     const voucher = { by: Buffer.alloc(32, 1), proof: Buffer.alloc(64, 2) }
     const vouched = { ...greeting, vouchers: [voucher] }
     const bytes = Handshake.encode(vouched)
@@ -70,20 +70,20 @@ describe("the greeting that starts a peer connection", () => {
     expect(Result.isFailure(Handshake.decode(Handshake.encode(many)))).toBe(true)
   })
 
-  it("reports an unknown version differently from damage", () => {
+  it("fails to decode with unknownVersion for a later version, and as Malformed for bytes of another protocol", () => {
     const later = Buffer.from(golden)
     later[7] = 3
     expect(Handshake.decode(later)).toMatchObject({ failure: { reason: "unknownVersion" } })
     expect(Handshake.decode(hex("47455420 2f"))).toMatchObject({ failure: { _tag: "Malformed" } })
   })
 
-  it("from a member is accepted", () => {
+  it("is accepted from a known member, even if that member's incarnation is not recorded", () => {
     expect(refusal({})).toBeUndefined()
     const unknown = { nodeName: node.nodeName, incarnation: undefined }
     expect(refusal({ memberOf: () => unknown })).toBeUndefined()
   })
 
-  it("is accepted from a member that joined too recently to be known here, but not from this node's own id", () => {
+  it("is accepted from a member that joined too recently for the receiver to know it, unless it claims the receiver's own id", () => {
     const unknown = { memberOf: () => undefined, isNewer: (id: number) => id >= 2 }
     expect(refusal(unknown)).toBeUndefined()
     expect(refusal({ ...unknown, isNewer: (id) => id >= 3 })).toBe("notAMember")
@@ -109,7 +109,7 @@ describe("the greeting that starts a peer connection", () => {
     }
   )
 
-  it("is refused as diskRolledBack if its boot count is older, or was used by another start", () => {
+  it("is refused as diskRolledBack if its boot count is below the last one seen, or equal but from a different start of the sender", () => {
     const seen = (bootCount: number, other = openingId) =>
       refusal({ seenOf: () => ({ bootCount, openingId: other }) })
     const twin = OpeningId.make("d".repeat(32))
@@ -119,7 +119,7 @@ describe("the greeting that starts a peer connection", () => {
 })
 
 describe("the refusal of a peer connection", () => {
-  it("round-trips, and has a message that explains it", () => {
+  it("decodes to what was encoded and has an explanatory message, for every refusal reason", () => {
     for (const reason of PeerRefused.fields.reason.literals) {
       const refused = new PeerRefused({ reason, peer: "n2", memberId: 2 })
       const back = Result.getOrThrow(Handshake.decodeRefusal(Handshake.encodeRefusal(refused)))
@@ -129,7 +129,7 @@ describe("the refusal of a peer connection", () => {
   })
 })
 
-describeTotalDecoder("greeting", {
+describeTotalDecoder("peer connection's greeting", {
   decode: Handshake.decode,
   valid: [golden],
   failures: ["Malformed"],
@@ -137,7 +137,7 @@ describeTotalDecoder("greeting", {
   isDelimited: true
 })
 
-describeTotalDecoder("refusal of a peer", {
+describeTotalDecoder("refusal of a peer connection", {
   decode: Handshake.decodeRefusal,
   valid: [
     Handshake.encodeRefusal(new PeerRefused({ reason: "otherName", peer: "a", memberId: 3 }))

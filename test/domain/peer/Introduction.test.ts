@@ -30,15 +30,15 @@ const reasonOf = (bytes: Uint8Array) => {
   return Result.isFailure(read) ? read.failure.reason : undefined
 }
 
-describe("an introduction", () => {
-  it("is the golden bytes", () => {
+describe("a new node's introduction", () => {
+  it("encodes to the expected bytes, and decodes back", () => {
     expect(Introduction.encode(joining)).toEqual(joiningBytes)
     expect(Introduction.encode(bootstrapping)).toEqual(bootstrappingBytes)
     expect(Result.getOrThrow(Introduction.decode(joiningBytes))).toEqual(joining)
     expect(Result.getOrThrow(Introduction.decode(bootstrappingBytes))).toEqual(bootstrapping)
   })
 
-  it("reports an unknown version differently from damage", () => {
+  it("fails to decode with unknownVersion for a later version, and with other reasons for bytes of another protocol", () => {
     const later = Buffer.from(joiningBytes)
     later[7] = 2
     expect(reasonOf(later)).toBe("unknownVersion")
@@ -46,7 +46,7 @@ describe("an introduction", () => {
     expect(reasonOf(Buffer.from("GET / HTTP/1.1\r\n"))).toBe("unknownTag")
   })
 
-  it("is refused unless its address can be dialled and is in canonical form", () => {
+  it("fails to decode if its address has no port, has port 0 or is not in canonical form", () => {
     for (const address of ["127.0.0.1:0", "127.0.0.1", "127.0.0.1:09", "::1:71", "x"]) {
       const bytes = Buffer.concat([
         joiningBytes.subarray(0, 27),
@@ -58,7 +58,7 @@ describe("an introduction", () => {
     }
   })
 
-  it("is never longer than its bound", () => {
+  it("encodes to exactly bytesMax bytes when every field has its maximum size", () => {
     const longest = Introduction.encode({
       ...joining,
       nodeName: NodeName.make("n".repeat(64)),
@@ -70,7 +70,7 @@ describe("an introduction", () => {
   })
 })
 
-describeTotalDecoder("introduction", {
+describeTotalDecoder("node's introduction", {
   decode: Introduction.decode,
   encode: Introduction.encode,
   valid: [joiningBytes, bootstrappingBytes],

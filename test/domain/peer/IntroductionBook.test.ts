@@ -40,7 +40,7 @@ const answer = (
 
 const waitingFor = (leader: number) => ({ _tag: "Waiting", leader: { host: "h", port: leader } })
 
-describe("the answer to an introduction", () => {
+describe("a member that answers a node's introduction", () => {
   it("admits a node that is already a member, whichever node is the leader", () => {
     for (const leader of [0, 1, 2]) {
       const admitted = { _tag: "Admitted", clusterId, memberId: 2 }
@@ -48,7 +48,7 @@ describe("the answer to an introduction", () => {
     }
   })
 
-  it("admits a member only with its pinned key, and returns the pins of all members", () => {
+  it("admits a known member only if its TLS key matches its pin, and returns the pins of all members", () => {
     const pins = new Map(members.map(({ id }) => [id, identityOf(id).pin]))
     const pinned = members.map((member) => ({ ...member, pin: pins.get(member.id) }))
     const introductionWithKey = (id: number) => introductionOf(2, { pin: identityOf(id).pin })
@@ -65,18 +65,18 @@ describe("the answer to an introduction", () => {
     expect(answer(introductionOf(4), 0)).toEqual({ _tag: "Waiting", leader: undefined })
   })
 
-  it("refuses a new data directory under a member's name, unless another node leads", () => {
+  it("refuses a new data directory under an existing member's name, but refers the node to the leader if another member leads", () => {
     const wiped = introductionOf(2, { incarnation: incarnationOf(9) })
     expect(answer(wiped, 1)).toBe("nameTaken")
     expect(answer(wiped, 0)).toBe("nameTaken")
     expect(answer(wiped, 3)).toEqual(waitingFor(3))
   })
 
-  it("refuses a member's data directory under another name", () => {
+  it("refuses a node that has an existing member's data directory but a different name", () => {
     expect(answer(introductionOf(4, { incarnation: incarnationOf(2) }), 1)).toBe("directoryCopied")
   })
 
-  it("refuses a node with a bootstrap list if the cluster was founded without it", () => {
+  it("refuses a node that has a bootstrap list if the cluster was already founded without that node", () => {
     const late = introductionOf(4, { listDigest: "d".repeat(32) })
     expect(answer(late, 1)).toBe("foundedWithout")
     expect(answer(late, 0, [])).toEqual({ _tag: "Waiting", leader: undefined })
@@ -88,7 +88,7 @@ describe("the answer to an introduction", () => {
   })
 })
 
-describe("the book of introductions", () => {
+describe("the cache of received introductions", () => {
   it("keeps the newest introduction of each node until it expires", () => {
     const book = new IntroductionBook.IntroductionBook({ countMax: 5, keptMillis: 100 })
     book.keep(introductionOf(4), 10)

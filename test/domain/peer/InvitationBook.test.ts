@@ -5,7 +5,7 @@ import { incarnationOf } from "../../support/PeerIdentities.ts"
 const keyOf = (id: number) => Buffer.alloc(32, id)
 const from = (id: number) => ({ incarnation: incarnationOf(id) })
 
-describe("an issued invitation", () => {
+describe("an invitation to join the cluster", () => {
   it("can be claimed only by the first data directory that presents it, which may retry", () => {
     const book = new InvitationBook<string>({ countMax: 2, keptMillis: 100 })
     expect(book.keep(keyOf(1), 0, "host")).toBe(true)
@@ -16,7 +16,7 @@ describe("an issued invitation", () => {
     expect(book.claims(keyOf(1), from(4), 100)).toBe(false)
   })
 
-  it("can be used only once", () => {
+  it("is no longer open once it is used, and stops counting towards the limit of open invitations", () => {
     const book = new InvitationBook<string>({ countMax: 1, keptMillis: 100 })
     book.keep(keyOf(1), 0, "host")
     expect([book.isOpen(keyOf(1)), book.isOpen(keyOf(2))]).toEqual([true, false])

@@ -12,8 +12,8 @@ const secretFilledWith = (fill: number) => JoinSecret.make(Buffer.alloc(32, fill
 const publicOf = (key: JoinSecret.JoinKey | undefined) =>
   key === undefined ? undefined : NodeKey.publicOf(key)
 
-describe("a join secret", () => {
-  it("parses from its text to the same key, and zeroes its seed", () => {
+describe("a join secret, which authenticates new nodes,", () => {
+  it("parses from its text to the same signing key, and its seed buffer is zeroed when it is created", () => {
     const seed = Buffer.alloc(32, 7)
     const { key, text } = JoinSecret.make(seed)
     expect(seed.every((byte) => byte === 0)).toBe(true)
@@ -69,7 +69,7 @@ describe("an invitation", () => {
     }
   })
 
-  it("is refused if it was not copied whole", () => {
+  it("fails to parse if its text is truncated, has an extra part or names port 0", () => {
     const written = Invitation.format({ host: "h", port: 1 }, pin, text)
     const wrong = [
       written.slice(0, -1),
@@ -90,7 +90,7 @@ const place: SignedMessage.Place = {
 const said = Buffer.from("hello")
 
 describe("a message signed with a join secret", () => {
-  it("is valid only for its connection, direction, node and message", () => {
+  it("fails verification if the connection, the direction, the node's pin, the content or the signer differs", () => {
     const proven = SignedMessage.by(secretFilledWith(7).key, place, said)
     expect(SignedMessage.isGood(proven, place)).toBe(true)
     const others: ReadonlyArray<Partial<SignedMessage.Place>> = [
@@ -112,7 +112,7 @@ describe("a message signed with a join secret", () => {
   })
 })
 
-describeTotalDecoder("proven introduction", {
+describeTotalDecoder("message signed with a join secret", {
   decode: SignedMessage.decode,
   encode: SignedMessage.encode,
   valid: [Buffer.alloc(0), said].map((words) =>

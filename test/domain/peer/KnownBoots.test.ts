@@ -45,8 +45,8 @@ class Keeper {
   }
 }
 
-describe("the recorded boot counts of peers (SPEC §3)", () => {
-  it("always include the members, but only a limited number of unknown nodes", () => {
+describe("a node's record of its peers' boot counts (SPEC §3)", () => {
+  it("always accepts members, but only a limited number of unknown nodes", () => {
     const keeper = new Keeper()
     keeper.fill()
     expect(keeper.hear(500, 90)).toBe(false)
@@ -56,7 +56,7 @@ describe("the recorded boot counts of peers (SPEC §3)", () => {
     expect(keeper.openings.size).toBe(Limits.strangersMax + 2)
   })
 
-  it("only ever rise for an unknown node that is already recorded", () => {
+  it("raises but never lowers the count of an unknown node that it already holds, even when it is full", () => {
     const keeper = new Keeper()
     keeper.fill()
     expect(keeper.hear(100, 50, 7)).toBe(true)
@@ -64,7 +64,7 @@ describe("the recorded boot counts of peers (SPEC §3)", () => {
     expect(keeper.openings.get(incarnation(100))).toEqual(openingAt(7))
   })
 
-  it("are dropped for an unknown node whose id went to another node, but kept for a new member", () => {
+  it("drops an unknown node once the member id that it claimed goes to another node, but keeps it if it becomes that member", () => {
     const keeper = new Keeper()
     keeper.fill()
     // Ids 50 to 59 are now assigned. Only node 100 became the member that it claimed to be.
@@ -74,7 +74,7 @@ describe("the recorded boot counts of peers (SPEC §3)", () => {
     expect([keeper.has(110), keeper.has(500)]).toEqual([true, true])
   })
 
-  it("are dropped for removed members", () => {
+  it("drops a member that was removed from the cluster", () => {
     const keeper = new Keeper()
     keeper.hear(1, 1)
     keeper.hear(2, 2)
@@ -83,7 +83,7 @@ describe("the recorded boot counts of peers (SPEC §3)", () => {
     expect([keeper.has(1), keeper.has(2)]).toEqual([true, false])
   })
 
-  it("of unknown nodes from before a restart are evicted for nodes that connect now", () => {
+  it("when full, evicts unknown nodes that have not connected since the restart, to accept nodes that connect now", () => {
     const keeper = new Keeper()
     keeper.hear(1, 1)
     keeper.fill()

@@ -9,7 +9,7 @@ import * as NodeKey from "../../../src/domain/peer/NodeKey.ts"
 const keyOf = (fill: number) => NodeKey.ofSeed(Buffer.alloc(NodeKey.seedBytes, fill))
 const certificateOf = (fill: number) => NodeKey.certificateOf(keyOf(fill))
 
-describe("the key of a node", () => {
+describe("the TLS key of a node", () => {
   it("always yields the same certificate, whose pin equals the key's pin", () => {
     expect(certificateOf(1)).toEqual(certificateOf(1))
     expect(certificateOf(1)).not.toEqual(certificateOf(2))

@@ -102,9 +102,9 @@ const framed = (...bodies: ReadonlyArray<Buffer>): Buffer => {
 
 const decode = (bytes: Uint8Array) => PeerMessages.decode(ends, bytes)
 
-describe("PeerMessages", () => {
+describe("the codec of Raft messages between peers", () => {
   it.each(samples.map(([message, digits]) => ({ name: message._tag, message, digits })))(
-    "is the golden bytes: $name",
+    "encodes a message to the expected bytes, and decodes it back: $name",
     ({ digits, message }) => {
       const golden = framed(hex(digits))
       expect(PeerMessages.encode([message])).toEqual(golden)
@@ -123,7 +123,7 @@ describe("PeerMessages", () => {
     }
   })
 
-  it("refuses a message that is longer or shorter than its length says", () => {
+  it("refuses a message that is longer or shorter than its length prefix", () => {
     const timeout = hex("0a 0000000000000007")
     const longer = framed(Buffer.concat([timeout, Buffer.of(0)]))
     expect(decode(longer)).toMatchObject({ failure: { reason: "trailingBytes" } })
@@ -132,7 +132,7 @@ describe("PeerMessages", () => {
     expect(Result.isFailure(decode(shorter))).toBe(true)
   })
 
-  it("refuses an invalid membership configuration", () => {
+  it("refuses an InstallSnapshot message with an invalid membership configuration", () => {
     const snapshot = (lists: string) =>
       decode(framed(hex(`09 0000000000000007 0000000000000004 0000000000000064 01 ${lists}`)))
     const [one, two] = ["0000000000000001", "0000000000000002"]

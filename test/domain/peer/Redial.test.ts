@@ -4,7 +4,7 @@ import { Redial } from "../../../src/domain/peer/Redial.ts"
 const failed = { isWelcomed: false, lastedMillis: 1 }
 const closed = { isWelcomed: true, lastedMillis: 1 }
 
-it("the pause before a redial doubles after each failure, and resets after a working connection", () => {
+it("the delay before reconnecting to a peer doubles after each failure, and resets after a working connection", () => {
   const redial = new Redial({ min: 50, max: 300 })
   const pauses = [failed, failed, failed, failed, closed, failed].map((session) =>
     redial.pauseAfter(session)
@@ -12,7 +12,7 @@ it("the pause before a redial doubles after each failure, and resets after a wor
   expect(pauses).toEqual([100, 200, 300, 300, 50, 100])
 })
 
-it("the pause before a redial grows for a peer that accepts each connection and closes it", () => {
+it("the delay before reconnecting grows for a peer that accepts each connection and closes it at once", () => {
   const redial = new Redial({ min: 50, max: 300 })
   const pauses = [closed, closed, closed, closed].map((session) => redial.pauseAfter(session))
   expect(pauses).toEqual([50, 100, 200, 300])

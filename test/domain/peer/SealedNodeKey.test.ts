@@ -11,7 +11,7 @@ const dekOf = (fill: number) =>
 const previous = () => NodeKey.ofSeed(new Uint8Array(32).fill(3))
 const wrapped = new Uint8Array(61).fill(9)
 
-it("a sealed node key restores the current and the previous key, and holds neither in plaintext", () => {
+it("the encrypted record of a node's TLS key yields the current and the previous key, and holds neither in plaintext", () => {
   const sealed = SealedNodeKey.seal(dekOf(1), wrapped, previous())
   const bytes = SealedNodeKey.encode(sealed)
   const read = Result.getOrThrow(SealedNodeKey.decode(bytes))
@@ -26,7 +26,7 @@ it("a sealed node key restores the current and the previous key, and holds neith
   }
 })
 
-it("a sealed node key refuses each flipped bit, each truncation and another key", () => {
+it("the encrypted record of a node's TLS key cannot be read with a flipped bit, when truncated, or with the wrong decryption key", () => {
   const sealed = SealedNodeKey.seal(dekOf(1), wrapped, previous())
   const bytes = SealedNodeKey.encode(sealed)
   for (let bit = 0; bit < 8 * bytes.length; bit++) {

@@ -22,7 +22,7 @@ describe("the send queue of a peer", () => {
     expect([queue.takeFrame(), queue.bytes, queue.isEmpty]).toEqual([[], 0, true])
   })
 
-  it("is bounded by count and by bytes: the newest is dropped and counted", () => {
+  it("drops and counts new messages once it reaches its count or byte limit", () => {
     for (const queue of [queueOf({ countMax: 3 }), queueOf({ bytesMax: 3 * size })]) {
       fill(queue, 8)
       expect(queue.dropped).toBe(5)
@@ -30,14 +30,14 @@ describe("the send queue of a peer", () => {
     }
   })
 
-  it("takes a lone message of any size, in a frame of its own", () => {
+  it("accepts a message above its byte limits if it is empty, and sends that message in its own frame", () => {
     const queue = queueOf({ bytesMax: 1, frameBytesMax: 1 })
     fill(queue, 2)
     expect(queue.dropped).toBe(1)
     expect(numbersOf(queue.takeFrame())).toEqual([0])
   })
 
-  it("is dropped as a whole when the peer is gone", () => {
+  it("discards all its messages when it is cleared, and counts them as dropped", () => {
     const queue = queueOf()
     fill(queue, 4)
     queue.clear()

@@ -18,7 +18,7 @@ const subject: Voucher.Subject = {
 const by = (id: number) => Voucher.of(subject, identityOf(id).privateKey)
 
 describe("a voucher", () => {
-  it("is valid only for its key, member, directory and cluster, and names its signer", () => {
+  it("verifies only for the pin, member id, incarnation and cluster that it was signed for, and identifies its signer", () => {
     const voucher = by(1)
     expect(Signature.pinOf(voucher)).toBe(identityOf(1).pin)
     expect(Voucher.isFor(voucher, subject)).toBe(true)
@@ -35,7 +35,7 @@ describe("a voucher", () => {
     expect(Voucher.isFor({ ...voucher, by: by(2).by }, subject), `${forged.by.type}`).toBe(false)
   })
 
-  it("is kept once per signer, for the 16 newest signers", () => {
+  it("replaces a stored voucher of the same signer, and only the vouchers of the 16 newest signers are kept", () => {
     const all = Array.from({ length: 20 }, (_, at) => by(at + 10))
     const kept = all.reduce<ReadonlyArray<Signature.Signature>>(Voucher.withNewest, [])
     expect(kept).toEqual(all.slice(4))
@@ -63,7 +63,7 @@ describeTotalDecoder("record of peer keys", {
   isDelimited: true
 })
 
-it("the record of peer keys is refused with a flipped bit", () => {
+it("the PEER-KEYS record of stored pins and vouchers fails to decode if a bit is flipped", () => {
   const record = PeerKeysRecord.encode({ told: admissionPins, vouchers: [by(1)] })
   record[20]! ^= 1
   expect(Result.isFailure(PeerKeysRecord.decode(record))).toBe(true)
