@@ -92,14 +92,14 @@ describe("adding a member", () => {
     expect(applied(members, decided)).toEqual({ voters: [1, 2], learners: [3] })
   })
 
-  it("succeeds without a change if the node is already a member, even a silent member", () => {
+  it("succeeds without a change if the node is already a member, even if it has sent no introduction", () => {
     const members = voters(1, 2)
     expect(applied(members, Administration.add(facts(members), newcomer(2)))).toBe("done")
     const silent: Administration.Newcomer = { ...newcomer(2), introduction: undefined }
     expect(applied(members, Administration.add(facts(members), silent))).toBe("done")
   })
 
-  it("refuses a wiped directory under its old name, and explains how to rejoin", () => {
+  it("refuses a node that returns under its old name with a wiped data directory, and explains how to rejoin", () => {
     const wiped = newcomer(2, introduced(2, { incarnation: incarnation(99) }))
     const rejection = refusal(Administration.add(facts(voters(1, 2)), wiped))
     expect(rejection).toMatch(
@@ -118,7 +118,7 @@ describe("adding a member", () => {
     )
   })
 
-  it("refuses a node that has not introduced itself, or that reports another address", () => {
+  it("refuses a node that has not introduced itself, or whose introduction has an address other than the requested address", () => {
     const unknown: Administration.Newcomer = { ...newcomer(3), introduction: undefined }
     expect(refusal(Administration.add(facts(voters(1)), unknown))).toMatch(
       /^NodeNotIntroduced: .*serve --name n3 --join/
@@ -150,7 +150,7 @@ describe("promoting a learner", () => {
     })
   })
 
-  it("refuses one that lags, and says by how much", () => {
+  it("refuses a learner that lags too far, and reports by how many entries", () => {
     const lagging = facts(members, { matches: { 3: 899 } })
     expect(refusal(Administration.promote(lagging, name("n3")))).toMatch(
       /^LearnerLagging: n3 is a learner and is 101 log entries behind \(the limit is 100/
@@ -160,7 +160,7 @@ describe("promoting a learner", () => {
     )
   })
 
-  it("refuses a voter, and an unknown name", () => {
+  it("fails if the name belongs to a voter or to no member", () => {
     expect(refusal(Administration.promote(facts(members), name("n2")))).toMatch(/^NotALearner: n2/)
     expect(refusal(Administration.promote(facts(members), name("n9")))).toMatch(
       /^MemberUnknown: .*the members are n1, n2, n3/
@@ -168,7 +168,7 @@ describe("promoting a learner", () => {
   })
 })
 
-describe("promoting a member that is being added", () => {
+describe("the promotion that completes the addition of a member", () => {
   const members = withLearner(voters(1, 2), 3)
   const added = members.byId.get(3 as MemberId)!
 
@@ -197,7 +197,7 @@ describe("promoting a member that is being added", () => {
 })
 
 describe("removing a member", () => {
-  it("removes a voter or a learner", () => {
+  it("succeeds for a voter, for a learner and for the leader itself", () => {
     const members = withLearner(voters(1, 2), 3)
     const remove = (of: string) => applied(members, Administration.remove(facts(members), name(of)))
     expect(remove("n2")).toEqual({ voters: [1], learners: [3] })
@@ -223,8 +223,8 @@ describe("removing a member", () => {
   })
 })
 
-describe("handing the leadership over", () => {
-  it("goes to voters only", () => {
+describe("a request for a leadership transfer", () => {
+  it("accepts a voter as its target, and refuses a learner or an unknown name", () => {
     const members = withLearner(voters(1, 2), 3)
     const to = (text: string) => Administration.transferee(facts(members), name(text))
     expect(Result.getOrThrow(to("n2"))).toEqual(member(2))

@@ -12,7 +12,7 @@ const keyOf = (id: number, purpose: KeyPurpose, createdIndex: number) => ({
   createdIndex: createdIndex as LogIndex
 })
 
-it("the cluster key derives from the oldest storage key until it is renewed", () => {
+it("the cluster key derives from the oldest storage DEK, until a renewal selects another DEK", () => {
   const none = SidecarState.initial(clusterId)
   // Ids are random: the oldest key is not the one with the lowest id.
   const keys = [keyOf(1, "storage", 9), keyOf(2, "raft", 2), keyOf(3, "storage", 2)]
@@ -22,7 +22,7 @@ it("the cluster key derives from the oldest storage key until it is renewed", ()
   expect(clusterKeyIdOf({ clusterKeyId: 1 as KeyId }, sidecar)).toBe(1)
 })
 
-it("lists the clients that retiring a key would lock out, and those whose key is not recorded", () => {
+it("lockedWithout lists the clients that removing a DEK would lock out, and separately the clients whose cluster key is not recorded", () => {
   const keys = [1, 2, 3, 4].map((id) => keyOf(id, "storage", id))
   const sidecar = { ...SidecarState.initial(clusterId), keys }
   const grantOf = (name: string, seen?: Grant["seen"]): readonly [string, Grant] => {

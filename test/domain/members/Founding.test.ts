@@ -60,7 +60,7 @@ describe("the founding of a cluster", () => {
     expect(voters?.map(({ incarnation }) => incarnation)).toEqual([1, 9, 3].map(incarnationOf))
   })
 
-  it("waits for the pin of each node that supports pins, and gives pins to all members or to none", () => {
+  it("waits for the pin of each node that supports pins, and pins no member if one node's release does not support them", () => {
     const [pinned, second, third] = [1, 2, 3].map((id) => identityOf(id)) as [Id, Id, Id]
     const initial = Founding.begin(list, { ...founder, pin: pinned.pin })
     const founded = (...introductions: ReadonlyArray<Introduction>) =>
@@ -81,7 +81,7 @@ describe("the founding of a cluster", () => {
     expect(pinsOf(founded(shown, ofEarlierRelease))).toEqual([undefined, undefined, undefined])
   })
 
-  it("refuses a node with another bootstrap list or a copied directory, and stays unchanged", () => {
+  it("refuses, and does not record, a node with a different bootstrap list, the founder's name or a copied data directory", () => {
     const other = BootstrapList.digestOf(BootstrapList.parse("n2=h:2,n1=h:1,n3=h:3")!)
     expect(answerTo(introductionOf(2))).toBe("Waiting")
     expect(answerTo(introductionOf(2, { listDigest: other }))).toBe("otherBootstrapList")
@@ -95,13 +95,13 @@ describe("the founding of a cluster", () => {
     expect(answerTo(sameKey, having(introductionOf(2, { pin })))).toBe("directoryCopied")
   })
 
-  it("makes a joining node wait, and does not count it as a founder", () => {
+  it("tells a node without a bootstrap list to wait, and does not count it as a founding member", () => {
     const joining = introductionOf(2, { listDigest: undefined })
     expect(answerTo(joining)).toBe("Waiting")
     expect(Founding.missing(having(joining))).toEqual(["n2", "n3"])
   })
 
-  it("of a single node waits for no other node", () => {
+  it("waits for no other node if the bootstrap list names only the founder", () => {
     const alone = Founding.begin(BootstrapList.parse("n1=h:1")!, founder)
     expect(Founding.voters(alone)).toHaveLength(1)
   })

@@ -30,15 +30,15 @@ const founded = (...numbers: ReadonlyArray<number>): Members.Members =>
     Members.empty
   )
 
-describe("the members of a group", () => {
-  it("all become voters when they found the group", () => {
+describe("the members of a Raft group", () => {
+  it("are all voters right after the group is founded", () => {
     const members = founded(1, 2, 3)
     expect(members.configuration).toEqual(Membership.make([id(1), id(2), id(3)]))
     expect([...members.byId.values()]).toEqual([member(1), member(2), member(3)])
     expect(members.nextMemberId).toBe(4)
   })
 
-  it("are founded in one append, however long their names are", () => {
+  it("at its founding are recorded in log entries that fit in one append message, even with the most voters and the longest names", () => {
     const voters = Array.from({ length: Limits.foundingVotersMax }, (_, at) =>
       member(at + 1, {
         nodeName: "n".repeat(64) as NodeName,
@@ -82,7 +82,7 @@ describe("the members of a group", () => {
     }
   })
 
-  it("stay unchanged when an invalid change is refused", () => {
+  it("stay unchanged when an invalid membership change is applied, which is refused with its reason", () => {
     const members = founded(1, 2)
     const wiped = member(3, { nodeName: "n2" as NodeName })
     const cloned = member(3, { incarnation: member(1).incarnation })

@@ -60,8 +60,8 @@ const goldenRows: ReadonlyArray<Row> = [
 
 const tableOf = (rows: ReadonlyArray<Row>) => MembersRecord.decodeTable(groupId, rows)
 
-describe("the table of the members", () => {
-  it("is the golden bytes", () => {
+describe("the stored table of cluster members", () => {
+  it("encodes to the expected bytes, and decodes back", () => {
     const changed = MembersRecord.changed(groupId, empty, members)
     expect(changed.map(({ key, value }) => [key, value])).toEqual(
       goldenRows.map(({ key, value }) => [key, value])
@@ -70,7 +70,7 @@ describe("the table of the members", () => {
     expect(Result.getOrThrow(tableOf([]))).toEqual(empty)
   })
 
-  it("writes only the configuration and the rows of members that moved or were removed", () => {
+  it("is updated by writing only the configuration and the rows of members that changed address or were removed", () => {
     const moved = { ...first, address: { host: "127.0.0.1", port: 1 } }
     const after: Members = {
       ...members,
@@ -102,7 +102,7 @@ describe("the table of the members", () => {
   })
 })
 
-describe("a member's record under the key of another member", () => {
+describe("a member's record that is stored in the row of another member id", () => {
   it("fails to load, even if its checksum is valid", () => {
     const [configuration, one, two] = goldenRows as [Row, Row, Row]
     const key = hex("01 0000000000000007")
@@ -113,17 +113,17 @@ describe("a member's record under the key of another member", () => {
   })
 })
 
-describe("the context of a membership change", () => {
+describe("the list of member details in a membership change (MembersContext)", () => {
   const golden = hex(`01 0002 ${firstBytes} ${secondBytes}`)
 
-  it("is the golden bytes, whatever the order it is given in", () => {
+  it("encodes to the expected bytes, sorted by member id, and decodes back", () => {
     expect(MembersContext.encode([second, first])).toEqual(golden)
     expect(MembersContext.decode(golden)).toEqual([first, second])
     expect(MembersContext.encode([])).toHaveLength(0)
     expect(MembersContext.decode(new Uint8Array(0))).toEqual([])
   })
 
-  it("is refused if its encoding is unsorted, has duplicates or is not canonical", () => {
+  it("fails to decode if it is unsorted, has duplicates or is not in canonical form", () => {
     for (const bytes of [
       hex(`01 0002 ${secondBytes} ${firstBytes}`),
       hex(`01 0002 ${firstBytes} ${firstBytes}`),
@@ -141,7 +141,7 @@ describe("the context of a membership change", () => {
   })
 })
 
-describeTotalDecoder("context of a change", {
+describeTotalDecoder("membership change's list of member details", {
   decode: (bytes) => {
     const decoded = MembersContext.decode(bytes)
     return decoded === undefined
@@ -153,18 +153,18 @@ describeTotalDecoder("context of a change", {
   failures: ["Refused"]
 })
 
-describe("a joining learner", () => {
+describe("a learner that is marked to become a voter (isJoining)", () => {
   const pin = "ab".repeat(32) as Pin
   const joining: Member = { ...second, pin, isJoining: true }
 
-  it("is encoded as version 3 in a membership change, which needs level 12", () => {
+  it("is encoded with format version 3 in a membership change, which fails to decode below cluster level 12", () => {
     const bytes = hex(`03 0001 ${secondBytes} ${pin}`)
     expect(MembersContext.encode([joining])).toEqual(bytes)
     expect(MembersContext.decode(bytes, 12)).toEqual([joining])
     expect(MembersContext.decode(bytes, 11)).toBeUndefined()
   })
 
-  it("is stored in record format 3 while it joins, and in format 2 afterwards", () => {
+  it("is stored in a record of version 3, and of version 2 once the mark is cleared", () => {
     const withRow = (row: Member): Members => ({
       ...members,
       level: 12,

@@ -17,7 +17,7 @@ const rows = {
   nextMemberId: 6 as MemberId
 }
 
-it("a node is judged as member, removed or unknown by its id, incarnation and key", () => {
+it("a member that is asked about a node answers member, removed or unknown, by comparing the node's id, incarnation and pin with its records", () => {
   expect(MembershipVerdict.standingOf(rows, subjectOf(4))).toBe("member")
   expect(MembershipVerdict.standingOf(rows, subjectOf(5))).toBe("removed")
   expect(MembershipVerdict.standingOf(rows, subjectOf(6))).toBe("unknown")
@@ -26,7 +26,7 @@ it("a node is judged as member, removed or unknown by its id, incarnation and ke
   expect(MembershipVerdict.standingOf(rows, { ...subjectOf(4), incarnation })).toBe("removed")
 })
 
-it("a node counts as removed if any one member reports its removal", () => {
+it("when members disagree about whether a node is a member, a single answer of removed overrides the others", () => {
   expect(MembershipVerdict.agreed(["member", "removed", undefined])).toBe("removed")
   expect(MembershipVerdict.agreed(["unknown", "member", undefined])).toBe("member")
   expect(MembershipVerdict.agreed(["unknown", undefined])).toBeUndefined()
