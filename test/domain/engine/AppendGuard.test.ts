@@ -20,14 +20,14 @@ const at = (index: number) => index as LogIndex
 const plain = { toBeSealed: false }
 const sealed = { toBeSealed: true }
 
-describe("the append guard (SPEC §10)", () => {
-  it("admits only plaintext entries before there is a marker", () => {
+describe("AppendGuard, which decides whether new log entries must be encrypted (SPEC §10),", () => {
+  it("admits only plaintext entries while the log has no cutover marker", () => {
     const guard = new AppendGuard({ isCutOver: false })
     guard.appended([entry(1, rotation), entry(2, Buffer.from([0, 0]))])
     expect([guard.letsIn(plain), guard.letsIn(sealed)]).toEqual([true, false])
   })
 
-  it("refuses plaintext from the marker on, before it is durable and after it is applied", () => {
+  it("refuses plaintext entries as soon as a cutover marker is proposed, and still after the marker is appended and applied", () => {
     const guard = new AppendGuard({ isCutOver: false })
     guard.proposed(at(5), marker)
     expect([guard.letsIn(plain), guard.letsIn(sealed)]).toEqual([false, true])
@@ -37,7 +37,7 @@ describe("the append guard (SPEC §10)", () => {
     expect([guard.letsIn(plain), guard.letsIn(sealed)]).toEqual([false, true])
   })
 
-  it("admits plaintext again after a marker is truncated, or applied as stale", () => {
+  it("admits plaintext entries again after the cutover marker is truncated from the log, or is applied without causing a cutover", () => {
     const guard = new AppendGuard({ isCutOver: false })
     guard.appended([entry(4, Buffer.from([0, 0])), entry(5, marker)])
     guard.appended([entry(5, rotation)])
@@ -47,13 +47,13 @@ describe("the append guard (SPEC §10)", () => {
     expect(guard.letsIn(plain)).toBe(true)
   })
 
-  it("recognises a marker only in a normal entry", () => {
+  it("ignores the bytes of a cutover marker in a registration or membership entry", () => {
     const guard = new AppendGuard({ isCutOver: false })
     guard.appended([entry(1, marker, "registration"), entry(2, marker, "membership")])
     expect(guard.markerCounts).toBe(false)
   })
 
-  it("agrees with a scan of the whole log over random appends, truncations and applies", () => {
+  it("reports a pending cutover marker exactly when an unapplied entry holds one, over random appends, truncations and applies", () => {
     const numbers = seededNumbers(5)
     for (let run = 0; run < 50; run++) {
       const guard = new AppendGuard({ isCutOver: false })

@@ -32,7 +32,7 @@ describe("group commit (SPEC §9)", () => {
     expect([group.count, group.pendingBytes]).toEqual([0, 0])
   })
 
-  it("ends a batch at the limit on answer size, and gives a larger request its own batch", () => {
+  it("ends a batch at the limit on the total size of its responses, and gives a request above that limit its own batch", () => {
     const group = new GroupCommit<Waiting>(limits)
     const all = [6, 4, 1, 11, 0].map((answerBytesMax) => ({ ...request(1), answerBytesMax }))
     for (const waiting of all) group.add(waiting)
@@ -50,7 +50,7 @@ describe("group commit (SPEC §9)", () => {
     expect(group.takeBatch()).toEqual([large])
   })
 
-  it("never batches a request that needs its own entry", () => {
+  it("puts a request that is marked isAlone in a batch of its own", () => {
     const group = new GroupCommit<Waiting>(limits)
     const [first, alone, last] = [request(1), { ...request(1), isAlone: true }, request(1)]
     for (const waiting of [first, alone, { ...alone }, last]) group.add(waiting)
@@ -58,7 +58,7 @@ describe("group commit (SPEC §9)", () => {
       expect(group.takeBatch()).toEqual(batch)
   })
 
-  it("accepts requests up to its limits, and a request of any size when it is empty", () => {
+  it("queues requests up to its count and byte limits, but accepts a request of any size into an empty queue", () => {
     const group = new GroupCommit<Waiting>(limits)
     expect(group.hasRoomFor(1_000)).toBe(true)
     group.add(request(60))
@@ -68,7 +68,7 @@ describe("group commit (SPEC §9)", () => {
     expect(group.hasRoomFor(0)).toBe(false)
   })
 
-  it("withdraws only requests that are not in a batch yet, and never loses or repeats a request", () => {
+  it("lets a caller withdraw a request only until it is in a batch, and never loses or repeats a request", () => {
     const numbers = seededNumbers(3)
     const group = new GroupCommit<Waiting>({ ...limits, pendingCountMax: 1_000 })
     const waiting: Array<Waiting> = []

@@ -9,8 +9,8 @@ const standing = (term: number, isLeader: boolean) => ({
 })
 const key = 5 as KeyId
 
-describe("leadership (SPEC §6, §13)", () => {
-  it("is ready only once the noop of its own term is applied", () => {
+describe("the engine's tracker of its node's leadership (SPEC §6, §13)", () => {
+  it("reports a leader as ready only once the noop of the leader's own term is applied", () => {
     const leadership = new Leadership()
     leadership.observe(standing(2, true))
     expect(leadership.isReady).toBe(false)
@@ -31,7 +31,7 @@ describe("leadership (SPEC §6, §13)", () => {
     expect(leadership.observe(standing(6, true))).toBe(4)
   })
 
-  it("starts a registration only once for a data key, and again only in a new term or after a refusal", () => {
+  it("lets the leader start its writer registration only once per DEK and term, unless the registration is refused", () => {
     const leadership = new Leadership()
     leadership.observe(standing(2, true))
     expect(leadership.startsRegistration(key)).toBe(false)
@@ -45,7 +45,7 @@ describe("leadership (SPEC §6, §13)", () => {
     expect(leadership.startsRegistration(key)).toBe(true)
   })
 
-  it("starts a rotation only once for a data key and term, unless the rotation is refused", () => {
+  it("lets the leader start a key rotation only once per DEK and term, unless the rotation is refused", () => {
     const leadership = new Leadership()
     leadership.observe(standing(2, true))
     expect(leadership.startsRotation(key)).toBe(false)

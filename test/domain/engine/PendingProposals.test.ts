@@ -27,7 +27,7 @@ function collect() {
   return { events, pending, appended, applied }
 }
 
-describe("pending proposals (SPEC §7)", () => {
+describe("proposals that are appended but not yet applied (SPEC §7)", () => {
   it("are answered exactly once, when the entry with their index, term and id is applied", () => {
     const { applied, appended, events, pending } = collect()
     appended(3, 2, 7n)
@@ -52,7 +52,7 @@ describe("pending proposals (SPEC §7)", () => {
     }
   })
 
-  it("are notified when their term ends, and may still be applied", () => {
+  it("receive a TermLeft event when their term ends, and still an Applied event if their entry is applied later", () => {
     const { applied, appended, events, pending } = collect()
     appended(3, 2, 7n)
     pending.termLeft(ofTerm(2))
@@ -60,7 +60,7 @@ describe("pending proposals (SPEC §7)", () => {
     expect(events).toEqual(["TermLeft", "Applied"])
   })
 
-  it("are notified when the node stops", () => {
+  it("receive a Stopped event and are dropped when the node stops", () => {
     const { appended, events, pending } = collect()
     appended(3, 2, 7n)
     appended(3, 4, 8n)
@@ -88,7 +88,7 @@ describe("pending proposals (SPEC §7)", () => {
     expect(pending.count).toBe(0)
   })
 
-  it("are notified when a snapshot covers their index", () => {
+  it("receive a Covered event and are dropped when a snapshot covers their index", () => {
     const { appended, events, pending } = collect()
     appended(3, 2, 7n)
     appended(5, 2, 8n)
@@ -97,7 +97,7 @@ describe("pending proposals (SPEC §7)", () => {
     expect(pending.count).toBe(1)
   })
 
-  it("can be removed individually, even if they share an index", () => {
+  it("can be dropped one at a time, without affecting a proposal of another term at the same index", () => {
     const { appended, events, pending } = collect()
     appended(3, 2, 7n)
     appended(3, 4, 8n)

@@ -28,8 +28,8 @@ function collect(options: { readonly countMax?: number; readonly firstRequestId?
   return { reads, told, sent, ask, request, tick }
 }
 
-describe("pending reads (SPEC §9)", () => {
-  it("share one request, and are served once its index is applied", () => {
+describe("pending linearizable reads (SPEC §9)", () => {
+  it("share one read index request if they arrive together, and are served once that index is applied", () => {
     const { ask, reads, request, sent, told } = collect()
     ask("a")
     ask("b")
@@ -46,7 +46,7 @@ describe("pending reads (SPEC §9)", () => {
     expect(reads.count).toBe(0)
   })
 
-  it("are not served by the answer to a request that was sent before they arrived", () => {
+  it("are not served by the answer to a read index request that was sent before they arrived", () => {
     const { ask, reads, request, told } = collect()
     ask("a")
     request()
@@ -61,7 +61,7 @@ describe("pending reads (SPEC §9)", () => {
     expect(told).toEqual(["a at 5", "b at 6"])
   })
 
-  it("fail with NotLeader when the leader changes, unless they are already confirmed", () => {
+  it("fail with NotLeader when the leader changes, unless their read index is already confirmed", () => {
     const { ask, reads, request, told } = collect()
     ask("confirmed")
     request()
@@ -77,7 +77,7 @@ describe("pending reads (SPEC §9)", () => {
     expect(reads.isAsked).toBe(true)
   })
 
-  it("fail with NotLeader if they are not confirmed or applied in time", () => {
+  it("fail with NotLeader if their read index is not confirmed or not applied in time", () => {
     const { ask, reads, request, told, tick } = collect()
     ask("lost")
     request()
@@ -97,7 +97,7 @@ describe("pending reads (SPEC §9)", () => {
     expect(reads.count).toBe(0)
   })
 
-  it("resend an unanswered request before they time out", () => {
+  it("resend an unanswered read index request before they time out", () => {
     const { ask, reads, request, sent, tick, told } = collect()
     ask("a")
     request()
@@ -111,7 +111,7 @@ describe("pending reads (SPEC §9)", () => {
     expect(told).toEqual(["a at 5"])
   })
 
-  it("are refused without a ready leader, above the count limit, and when the node stops", () => {
+  it("fail if no leader is ready, if too many reads are pending, or if the node stops", () => {
     const { ask, reads, request, told } = collect({ countMax: 2 })
     ask("a")
     reads.request(() => false)
@@ -132,7 +132,7 @@ describe("pending reads (SPEC §9)", () => {
     expect(reads.count).toBe(0)
   })
 
-  it("wrap their request ids around at 64 bits", () => {
+  it("get read index request ids that wrap around to 0 after the largest 64-bit number", () => {
     const { ask, request, sent } = collect({ firstRequestId: 2n ** 64n - 1n })
     ask("a")
     request()

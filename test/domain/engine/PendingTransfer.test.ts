@@ -19,7 +19,7 @@ function begun() {
 }
 
 describe("a transfer of the leadership (SPEC §15)", () => {
-  it("succeeds only when the target member leads", () => {
+  it("reports success once, when the target member has become the leader", () => {
     const { told, transfer } = begun()
     transfer.leaderIs(undefined)
     expect(told).toEqual([])
@@ -29,7 +29,7 @@ describe("a transfer of the leadership (SPEC §15)", () => {
     expect(transfer.isPending).toBe(false)
   })
 
-  it("fails when another member leads, when it times out, and when the node stops", () => {
+  it("fails if a member other than the target becomes the leader, if it times out, or if the node stops", () => {
     const another = begun()
     another.transfer.leaderIs(member(3))
     expect(another.told).toEqual(["anotherLeads"])

@@ -19,7 +19,7 @@ describe("a node's readiness to serve requests", () => {
     expect(reasonOf({ leaderlessMillis: 10_000 })).toBe("NoLeader")
   })
 
-  it("ends at once for a node that its peers refuse, unless it follows a leader", () => {
+  it("ends at once if its peers refuse its connections and it knows no leader", () => {
     const refusals = ["node a is refused: it is no member"]
     expect(reasonOf({ refusals })).toBeUndefined()
     expect(Readiness.unready({ ...well, refusals, leaderlessMillis: 100 })).toEqual({

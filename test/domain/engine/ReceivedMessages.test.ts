@@ -13,7 +13,7 @@ const append = (bytes: number): Message => ({
   commit: 0 as LogIndex
 })
 
-describe("received messages (SPEC §9)", () => {
+describe("Raft messages received from peers (SPEC §9)", () => {
   it("are queued up to a byte limit, but an empty queue accepts any size", () => {
     const received = new ReceivedMessages({ bytesMax: 1_000 })
     const [large, small] = [append(5_000), append(100)]

@@ -14,8 +14,8 @@ const budgetOn = (freeBytes: number) => {
   return { budget: new SpaceBudget(marks, () => disk.freeBytes), disk }
 }
 
-describe("users' requests (SPEC §8)", () => {
-  it("are admitted exactly as long as they leave freeBytesMin free", () => {
+describe("the disk space budget for client requests (SPEC §8)", () => {
+  it("admits a request exactly if storing it would leave at least freeBytesMin free", () => {
     const { budget, disk } = budgetOn(marks.freeBytesMin + costBytes(1000))
     expect(budget.reserve(1001)).toMatchObject({
       _tag: "SpaceLow",
@@ -28,7 +28,7 @@ describe("users' requests (SPEC §8)", () => {
     expect(budget.reserve(0)).toBeUndefined()
   })
 
-  it("reserve disk space until they are released", () => {
+  it("counts the space of each admitted request as used until the request is released", () => {
     const { budget } = budgetOn(marks.freeBytesMin + 10 * costBytes(100))
     const admitted = Array.from({ length: 20 }, () => budget.reserve(100)).filter(
       (low) => low === undefined
@@ -39,7 +39,7 @@ describe("users' requests (SPEC §8)", () => {
     expect(budget.reserve(100)?._tag).toBe("SpaceLow")
   })
 
-  it("also reserve space for the results that their session records", () => {
+  it("also reserves space for the result that the request's session will store", () => {
     const { budget } = budgetOn(marks.freeBytesMin + costBytes(10, 1000))
     expect(budget.reserve(10, 1001)?._tag).toBe("SpaceLow")
     expect(budget.reserve(10, 1000)).toBeUndefined()
@@ -47,22 +47,22 @@ describe("users' requests (SPEC §8)", () => {
     expect(budget.reserve(10, 1000)).toBeUndefined()
   })
 
-  it("are admitted again once there is room", () => {
+  it("refuses requests on a full disk, and admits them again once space is free", () => {
     const { budget, disk } = budgetOn(0)
     expect(budget.reserve(1)).toMatchObject({ freeBytes: 0 })
     disk.freeBytes = 1024 * Limits.mebibyte
     expect(budget.reserve(1)).toBeUndefined()
   })
 
-  it("cannot release more space than they reserved", () => {
+  it("throws if more space is released than was reserved", () => {
     const { budget } = budgetOn(1024 * Limits.mebibyte)
     budget.reserve(10)
     expect(() => budget.release(11)).toThrow(/released space was reserved earlier/)
   })
 })
 
-describe("a disk below freeBytesMin (SPEC §8)", () => {
-  it("accepts admin commands as long as the largest command would leave freeBytesHalt free", () => {
+describe("the disk space budget on a nearly full disk (SPEC §8)", () => {
+  it("still accepts admin commands below freeBytesMin, as long as the largest command would leave freeBytesHalt free", () => {
     const needed = marks.freeBytesHalt + costBytes(Limits.entryDataBytesMax)
     const { budget, disk } = budgetOn(needed)
     expect(budget.reserve(0)?._tag).toBe("SpaceLow")
@@ -74,7 +74,7 @@ describe("a disk below freeBytesMin (SPEC §8)", () => {
     })
   })
 
-  it("refuses a commit that would leave less than freeBytesHalt free", () => {
+  it("refuses a disk write with DiskFullFailure if it would leave less than freeBytesHalt free", () => {
     const { budget, disk } = budgetOn(marks.freeBytesHalt + 5000)
     expect(budget.shortage(5000)).toBeUndefined()
     expect(budget.shortage(5001)).toMatchObject({
@@ -84,7 +84,7 @@ describe("a disk below freeBytesMin (SPEC §8)", () => {
     })
   })
 
-  it("cannot be caused by admitted requests, even if all of them are written", () => {
+  it("keeps freeBytesMin free even if every request that it admitted is written", () => {
     const { budget, disk } = budgetOn(marks.freeBytesMin + 100 * Limits.mebibyte)
     const sizes: Array<number> = []
     for (let size = 1; budget.reserve(size) === undefined; size = (size * 7) % 1_000_003) {

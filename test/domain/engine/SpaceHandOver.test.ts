@@ -36,20 +36,20 @@ const lookAt = (nowMillis: number, memory: Memory = initial, isLow = true) =>
   look(memory, { status: leading, isLow, nowMillis })
 
 describe("a leader that is low on disk space", () => {
-  it("asks the other voters for their space, the most up-to-date first, and again after a pause", () => {
+  it("asks the other voters whether they have space to lead, the most up-to-date first, and asks again after a pause", () => {
     const first = lookAt(1_000)
     expect(first.asked).toEqual([3, 2])
     expect(lookAt(1_000 + askAgainMillis - 1, first.memory).asked).toEqual([])
     expect(lookAt(1_000 + askAgainMillis, first.memory).asked).toEqual([3, 2])
   })
 
-  it("asks no voter for a minute after it has begun a handover", () => {
+  it("does not look for a successor again for a minute after it has begun a leadership transfer", () => {
     const memory = begun(lookAt(1_000).memory, 1_000)
     expect(lookAt(1_000 + pauseMillis - 1, memory).asked).toEqual([])
     expect(lookAt(1_000 + pauseMillis, memory).asked).toEqual([3, 2])
   })
 
-  it("looks for a successor, unlike a follower or a leader with enough space", () => {
+  it("is the only node that looks for a successor: a follower or a leader with enough space asks no voter", () => {
     expect(lookAt(1_000, initial, false).asked).toEqual([])
     const status = statusOf("Follower", 2)
     const followed = look(initial, { status, isLow: true, nowMillis: 1_000 })
@@ -61,7 +61,7 @@ describe("the successor of a leader that is low on disk space", () => {
   const answers = (...rooms: ReadonlyArray<boolean | undefined>): ReadonlyArray<Answer> =>
     rooms.map((canLead, at) => ({ member: id(at + 2), canLead }))
 
-  it("is the first voter with space, or else a silent voter, but never a voter without space", () => {
+  it("is the first voter that reports enough space, or else a voter that did not answer, but never a voter without space", () => {
     expect(chosen(initial, answers(false, true, true))).toBe(3)
     expect(chosen(initial, answers(undefined, false, true))).toBe(4)
     expect(chosen(initial, answers(false, undefined))).toBe(3)

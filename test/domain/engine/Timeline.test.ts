@@ -27,7 +27,7 @@ const written = (commit = 4) => {
   return { rounds, timeline }
 }
 
-describe("the timeline of a write's phases on the leader", () => {
+describe("the timer of a write's phases on the leader (queue, sync, commit, apply, answer)", () => {
   it("rounds the duration of each phase to whole milliseconds that add up to the total", () => {
     const numbers = seededNumbers(1)
     for (let run = 0; run < 1_000; run++) {
@@ -57,8 +57,8 @@ describe("the timeline of a write's phases on the leader", () => {
   })
 })
 
-describe("the timing of an entry across rounds of the engine's loop", () => {
-  it("counts no commit time for an entry that is committed before it is durable here", () => {
+describe("the breakdown of an entry's latency into sync, commit and apply time", () => {
+  it("counts no commit time for an entry that is committed before it is on the leader's own disk", () => {
     expect(phasesOf(written(5).timeline, 100)).toEqual([10, 20, 0, 70, 0])
   })
 
@@ -69,7 +69,7 @@ describe("the timing of an entry across rounds of the engine's loop", () => {
     expect(phasesOf(timeline, 100)).toEqual([10, 20, 70, 0, 0])
   })
 
-  it("counts the work of the last round before the commit as sync and apply", () => {
+  it("counts the engine loop's last iteration before the commit as sync and apply time, not as commit time", () => {
     const { rounds, timeline } = written()
     rounds.roundEnded(30)
     rounds.roundStarted(hardState(4), 35)
@@ -80,7 +80,7 @@ describe("the timing of an entry across rounds of the engine's loop", () => {
   })
 
   it.each(["idle", "busy"])(
-    "counts a round's work as commit time if an %s round follows it",
+    "counts an iteration of the engine loop as commit time if one more iteration (%s) runs before the entry commits",
     (next) => {
       const { rounds, timeline } = written()
       rounds.roundEnded(30)
@@ -97,7 +97,7 @@ describe("the timing of an entry across rounds of the engine's loop", () => {
     }
   )
 
-  it("does not mistake the commit index of a later term for the commit of the entry", () => {
+  it("keeps counting commit time if the commit index reaches the entry's index only in a later term", () => {
     const { rounds, timeline } = written()
     rounds.roundEnded(30)
     rounds.roundStarted(hardState(5, 2), 100)

@@ -25,19 +25,31 @@ describe("the list of administrative steps that a cluster has not finished", () 
   it.each([
     ["has not begun", {}, []],
     ["lacks the cutover", { sidecar: { storageEnvelopeIndex: 5 } }, ["cutover"]],
-    ["lacks the rewrite", { sidecar: sealed }, ["rewrite"]],
-    ["lacks the scrub", rewritten, ["scrub"]],
-    ["lacks the scrub of the log", { ...rewritten, files: { state: 12 } }, ["scrub"]],
-    ["was scrubbed before the rewrite", { ...rewritten, files: { log: 9, state: 11 } }, ["scrub"]],
-    ["has ended", { ...rewritten, files: { log: 9, state: 12 } }, []],
+    ["has not rewritten the old plaintext values", { sidecar: sealed }, ["rewrite"]],
+    ["has not scrubbed old plaintext from the files", rewritten, ["scrub"]],
+    [
+      "has scrubbed the state file but not the log",
+      { ...rewritten, files: { state: 12 } },
+      ["scrub"]
+    ],
+    [
+      "scrubbed the files before all values were rewritten",
+      { ...rewritten, files: { log: 9, state: 11 } },
+      ["scrub"]
+    ],
+    ["is complete", { ...rewritten, files: { log: 9, state: 12 } }, []],
     ["was on from the start", { sidecar: sealed, members: { isSealedFromStart: true } }, []],
-    ["would raise the level", { sidecar: sealed, members: { level: Level.rewrite - 1 } }, []]
+    [
+      "cannot rewrite old values at the current format level",
+      { sidecar: sealed, members: { level: Level.rewrite - 1 } },
+      []
+    ]
   ])("names exactly the remaining steps if the cluster's encryption %s", (_, facts, steps) => {
     expect(of(facts).map(({ step }) => step)).toEqual(steps)
   })
 })
 
-it("the list of unfinished steps gives the command that replaces each key in use that a removed KEK could unwrap", () => {
+it("the list of unfinished administrative steps names the command to replace each DEK that is in use and that a removed KEK could unwrap", () => {
   const slots = [{ name: "kek", kind: "node", publicKey: Samples.kek.slotKey }] as const
   const commandsWith = (exposed: ReadonlyArray<number>) => {
     const keys = (["storage", "raft", "storage", "raft"] as const).map((purpose, at) => ({
@@ -57,7 +69,7 @@ it("the list of unfinished steps gives the command that replaces each key in use
   ])
 })
 
-it("the unfinished steps list only those learners that are to become voters", () => {
+it("the list of unfinished administrative steps includes a promotion only for learners that are to become voters", () => {
   const byId = new Map([
     [2, { nodeName: "n2" }],
     [3, { nodeName: "n3", isJoining: true }]
@@ -67,7 +79,7 @@ it("the unfinished steps list only those learners that are to become voters", ()
   ])
 })
 
-it("a cluster's list of unfinished steps takes pending scrubs from every member, and other steps from the most up-to-date member", () => {
+it("merging the members' lists of unfinished administrative steps takes pending scrubs from every member, and other steps from the most up-to-date member", () => {
   const step = (step: string, detail = "") => ({ step, detail, command: "" })
   const statuses = [
     { appliedIndex: 3, unfinished: [step("rewrite")] },
