@@ -13,28 +13,28 @@ const extent = (first: number, last: number, bytes = 100) => ({
   bytes
 })
 
-describe("Compaction", () => {
-  it("drops entries only once the log exceeds its limit, and keeps some entries before the durable state's index", () => {
+describe("log compaction", () => {
+  it("drops entries only once the log exceeds its limit, and keeps the last tailEntries entries up to the durably applied index", () => {
     expect(Compaction.through(extent(1, 20), at(20), limits)).toBeUndefined()
     expect(Compaction.through(extent(1, 21), at(21), limits)).toBe(16)
     expect(Compaction.through(extent(1, 21), at(12), limits)).toBe(7)
     expect(Compaction.through(extent(101, 140), at(130), limits)).toBe(125)
   })
 
-  it("drops nothing if the durable state is too close to the start of the log", () => {
+  it("drops nothing if at most tailEntries entries of the log are durably applied", () => {
     expect(Compaction.through(extent(1, 500), at(0), limits)).toBeUndefined()
     expect(Compaction.through(extent(1, 500), at(5), limits)).toBeUndefined()
     expect(Compaction.through(extent(101, 140), at(104), limits)).toBeUndefined()
   })
 
-  it("keeps fewer entries if they are large", () => {
+  it("keeps fewer than tailEntries applied entries if they would exceed half of the log's byte limit", () => {
     expect(Compaction.through(extent(1, 10, 1_000), at(10), limits)).toBeUndefined()
     // Each entry has 200 bytes, so two entries fill half of the byte limit.
     expect(Compaction.through(extent(1, 10, 2_000), at(10), limits)).toBe(8)
     expect(Compaction.through(extent(1, 2, 9_000), at(2), limits)).toBe(2)
   })
 
-  it("never passes the durable index or the end of the log, over random logs", () => {
+  it("never drops entries beyond the durably applied index or the end of the log, over random logs", () => {
     const numbers = seededNumbers(5)
     for (let round = 0; round < 2_000; round++) {
       const first = 1 + numbers.below(50)

@@ -22,14 +22,14 @@ const entry: Entry = { term: 9 as Term, index, kind: "normal", data: Buffer.from
 // b"sealog/entry" + 0102 + 0000000304050607 + the 13 bytes before it.
 const golden = hex("0000000000000009 01 64617461 59b77ffb")
 
-describe("EntryRecord", () => {
-  it("is the golden bytes", () => {
+describe("the on-disk record of a log entry", () => {
+  it("encodes to the expected bytes", () => {
     expect(EntryRecord.encode(groupId, entry)).toEqual(golden)
     expect(EntryRecord.overheadBytes).toBe(golden.length - 4)
   })
 
   it.prop(
-    "round-trips",
+    "decodes to what was encoded, for random field values",
     {
       groupId: int(0, 0xffff),
       index: int(1, Number.MAX_SAFE_INTEGER),
@@ -52,7 +52,7 @@ describe("EntryRecord", () => {
     { arbitrary: { runs: 200, seed: 11 } }
   )
 
-  it("fails for every flipped bit", () => {
+  it("fails to decode if any single bit is flipped", () => {
     for (const { changed } of flippedBits(golden)) {
       expect(failureOf(EntryRecord.decode(groupId, index, changed))).toMatchObject({
         _tag: "LogCorrupted",
@@ -63,7 +63,7 @@ describe("EntryRecord", () => {
     }
   })
 
-  it("fails at another index and in another group", () => {
+  it("fails its checksum if it is read at another log index or in another Raft group", () => {
     const elsewhere = [
       EntryRecord.decode(groupId, (index + 1) as LogIndex, golden),
       EntryRecord.decode(groupId, (index + 2 ** 32) as LogIndex, golden),
@@ -74,7 +74,7 @@ describe("EntryRecord", () => {
     }
   })
 
-  it("reports an unknown entry kind or a term out of range, even if the checksum is valid", () => {
+  it("fails to decode with an unknown entry kind or a term out of range, even if its checksum is valid", () => {
     const signed = (digits: string) => {
       const record = hex(`${digits} 00000000`)
       const place = hex("0102 0000000304050607")
@@ -91,12 +91,12 @@ describe("EntryRecord", () => {
     expect(Result.isSuccess(signed("001fffffffffffff 04"))).toBe(true)
   })
 
-  it("refuses to encode an entry with index 0 or term 0", () => {
+  it("cannot be encoded with index 0 or term 0", () => {
     expect(() => EntryRecord.encode(groupId, { ...entry, index: 0 as LogIndex })).toThrow()
     expect(() => EntryRecord.encode(groupId, { ...entry, term: 0 as Term })).toThrow()
   })
 
-  it("decodes the data without copying it", () => {
+  it("is decoded without copying the entry's data", () => {
     const record = Buffer.from(golden)
     const { data } = Result.getOrThrow(EntryRecord.decode(groupId, index, record))
     expect(data.buffer).toBe(record.buffer)

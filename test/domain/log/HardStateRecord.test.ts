@@ -11,8 +11,8 @@ const state = { term: 5 as Term, vote: 2 as MemberId, commit: 3 as LogIndex }
 const golden = hex("0000000000000005 0000000000000002 0000000000000003 4e6e91fc")
 const goldenInitial = hex("0000000000000000 0000000000000000 0000000000000000 c36ff8e4")
 
-describe("HardStateRecord", () => {
-  it("is the golden bytes, with vote 0 for none", () => {
+describe("the on-disk record of Raft's hard state", () => {
+  it("encodes to the expected bytes, with member id 0 if the node has not voted", () => {
     expect(HardStateRecord.encode(groupId, state)).toEqual(golden)
     expect(HardStateRecord.encode(0 as GroupId, HardState.initial)).toEqual(goldenInitial)
     const read = Result.getOrThrow(HardStateRecord.decode(0 as GroupId, goldenInitial))
@@ -20,7 +20,7 @@ describe("HardStateRecord", () => {
   })
 
   it.prop(
-    "round-trips",
+    "decodes to what was encoded, for random field values",
     { groupId: GroupId, term: Term, vote: int(0, Number.MAX_SAFE_INTEGER), commit: LogIndex },
     ({ commit, groupId, term, vote }) => {
       const written = { term, vote: vote === 0 ? undefined : (vote as MemberId), commit }
@@ -30,7 +30,7 @@ describe("HardStateRecord", () => {
     { arbitrary: { runs: 200, seed: 13 } }
   )
 
-  it("fails for every flipped bit, naming the record", () => {
+  it("fails to decode if any single bit is flipped, with an error that names the record", () => {
     for (const { changed } of flippedBits(golden)) {
       expect(failureOf(HardStateRecord.decode(groupId, changed))).toMatchObject({
         _tag: "RecordCorrupted",

@@ -45,15 +45,15 @@ const notAdmitted: LocalRecord.LocalRecord = {
 const goldenNotAdmitted = hex(`
   02 00 0000000000000001 02 6e31 202122232425262728292a2b2c2d2e2f 0000 00000000 390b824c`)
 
-describe("LocalRecord", () => {
-  it("is the golden bytes, whatever the order of its maps", () => {
+describe("the on-disk record of a node's identity, local epochs and boot counts", () => {
+  it("encodes to the expected bytes even if its epochs are unsorted, and decodes back", () => {
     expect(LocalRecord.encode(local)).toEqual(golden)
     expect(Result.getOrThrow(LocalRecord.decode(groupId, golden))).toEqual(local)
     expect(LocalRecord.encode(notAdmitted)).toEqual(goldenNotAdmitted)
     expect(Result.getOrThrow(LocalRecord.decode(groupId, goldenNotAdmitted))).toEqual(notAdmitted)
   })
 
-  it("fails for every flipped bit", () => {
+  it("fails to decode if any single bit is flipped", () => {
     for (const { changed } of flippedBits(golden)) {
       expect(failureOf(LocalRecord.decode(groupId, changed))).toMatchObject({
         record: "local",
@@ -63,7 +63,7 @@ describe("LocalRecord", () => {
   })
 })
 
-describeTotalDecoder("local record", {
+describeTotalDecoder("record of a node's identity and counters", {
   decode: (bytes) => LocalRecord.decode(groupId, bytes),
   encode: LocalRecord.encode,
   valid: [golden, goldenNotAdmitted],

@@ -40,8 +40,8 @@ const request = Schema.Struct({
   content: Schema.Uint8Array
 })
 
-describe("Payload", () => {
-  it("is the golden bytes", () => {
+describe("the codec of a log entry's payload", () => {
+  it("encodes requests, session commands and the cutover marker to the expected bytes", () => {
     const { encode } = Payload
     expect(encode({ _tag: "Requests", requests: [plain] })).toEqual(golden.one)
     expect(encode({ _tag: "Requests", requests: [withSession] })).toEqual(golden.oneWithSession)
@@ -51,7 +51,7 @@ describe("Payload", () => {
     expect(encode({ _tag: "EnableRaftEnvelope", raftKeyId })).toEqual(golden.marker)
   })
 
-  it("reads the golden bytes", () => {
+  it("decodes requests, session commands and the cutover marker from fixed sample bytes", () => {
     const decode = (bytes: Uint8Array) => Result.getOrThrow(Payload.decode(bytes))
     expect(decode(golden.one)).toEqual({ _tag: "Requests", requests: [plain] })
     expect(decode(golden.batch)).toEqual({ _tag: "Requests", requests: [plain, withSession] })
@@ -61,7 +61,7 @@ describe("Payload", () => {
   })
 
   it.prop(
-    "round-trips requests",
+    "decodes random batches of requests to what was encoded",
     { first: request, more: Schema.Array(request) },
     ({ first, more }) => {
       const requests = [first, ...more]
@@ -75,7 +75,7 @@ describe("Payload", () => {
     { arbitrary: { runs: 200, seed: 16 } }
   )
 
-  it("reports every unknown opcode as unknown, not as malformed", () => {
+  it("fails with UnknownOpcode, not Malformed, for every opcode that it does not know", () => {
     const knownOpcodes = [0x00, 0x01, 0x04, 0x05, 0x06, 0x07, 0x08]
     for (let opcode = 0; opcode < 256; opcode++) {
       const read = Payload.decode(Uint8Array.of(opcode, 0, 0, 0))
@@ -84,7 +84,7 @@ describe("Payload", () => {
     }
   })
 
-  it("reports every unknown sub-tag as unknown, not as malformed", () => {
+  it("fails with UnknownOpcode, not Malformed, if a known opcode is followed by an unknown sub-command byte", () => {
     for (const [opcode, knownSubTags] of [
       [0x05, [1, 2, 3, 4, 5, 6, 7]],
       [0x06, [1, 2]],
@@ -104,21 +104,21 @@ describe("Payload", () => {
     }
   })
 
-  it("refuses an empty batch, and a count that the bytes cannot hold", () => {
+  it("refuses an empty batch, and a batch that declares more requests than its bytes can hold", () => {
     expect(failureOf(Payload.decode(hex("01 00000000")))).toMatchObject({ reason: "outOfRange" })
     const huge = Payload.decode(hex("01 ffffffff 00000001 00"))
     expect(failureOf(huge)).toMatchObject({ reason: "truncated" })
     expect(() => Payload.encodeRequests([])).toThrow("at least one")
   })
 
-  it("refuses a request that would reach into the next one of its batch", () => {
+  it("refuses a batch in which a request's fields extend beyond its declared length into the next request", () => {
     // The first request declares 2 bytes and a session, but a session takes 25 bytes.
     const bytes = hex(`01 00000002 00000002 01 00
       00000020 00 ${"00".repeat(31)}`)
     expect(failureOf(Payload.decode(bytes))).toMatchObject({ reason: "truncated" })
   })
 
-  it("refuses session commands and markers that are truncated or have trailing bytes", () => {
+  it("refuses session commands and cutover markers that are truncated or have trailing bytes", () => {
     for (const bytes of [golden.open, golden.expire, golden.marker]) {
       for (let length = 0; length < bytes.length; length++) {
         const cut = Payload.decode(bytes.subarray(0, length))
@@ -129,7 +129,7 @@ describe("Payload", () => {
     }
   })
 
-  it("refuses an unknown flag, both in a single request and in a batch", () => {
+  it("refuses a request with an unknown flag bit, both alone and in a batch", () => {
     expect(failureOf(Payload.decode(hex("00 02")))).toMatchObject({ reason: "unknownFlag" })
     const batch = Payload.decode(hex("01 00000001 00000001 80"))
     expect(failureOf(batch)).toMatchObject({ reason: "unknownFlag" })

@@ -10,8 +10,8 @@ const proposalId = Schema.BigInt.check(
 // Written by hand: version, id, body.
 const golden = hex("01 fedcba9876543210 626f6479")
 
-describe("ProposalEnvelope", () => {
-  it("is the golden bytes", () => {
+describe("ProposalEnvelope, which prefixes an entry's body with its proposal id,", () => {
+  it("encodes to the expected bytes", () => {
     const envelope = { proposalId: 0xfedc_ba98_7654_3210n, body: Buffer.from("body") }
     expect(ProposalEnvelope.encode(envelope)).toEqual(golden)
     expect(ProposalEnvelope.proposalIdOf(golden)).toBe(envelope.proposalId)
@@ -19,7 +19,7 @@ describe("ProposalEnvelope", () => {
   })
 
   it.prop(
-    "round-trips every id, and can read the id or the body separately",
+    "round-trips random ids and bodies, and can read the id or the body separately",
     { proposalId, body: Schema.Uint8Array },
     ({ body, proposalId }) => {
       const data = ProposalEnvelope.encode({ proposalId, body })
@@ -32,13 +32,13 @@ describe("ProposalEnvelope", () => {
     { arbitrary: { runs: 200, seed: 15 } }
   )
 
-  it("lets a body be written in place", () => {
+  it("yields the same bytes as `encode` if the body is written directly into a buffer from `allocate`", () => {
     const data = ProposalEnvelope.allocate(0xfedc_ba98_7654_3210n, 4)
     data.write("body", ProposalEnvelope.headerBytes)
     expect(data).toEqual(golden)
   })
 
-  it("returns neither id nor body for bytes that are not an envelope", () => {
+  it("returns neither id nor body for bytes that are too short or have an unknown version", () => {
     for (const data of [hex(""), hex("01 fedcba98765432"), hex("02 fedcba9876543210 00")]) {
       expect(ProposalEnvelope.proposalIdOf(data)).toBeUndefined()
       expect(ProposalEnvelope.bodyOf(data)).toBeUndefined()

@@ -18,12 +18,12 @@ it.for<[string, PurgeCommand]>([
   ],
   ["0d030000000000000007", { _tag: "PurgeHistory", begunIndex }],
   ["0d040000000000000007", { _tag: "FinishPurge", begunIndex }]
-])("a purge command round-trips through the golden bytes: %s", ([hex, command]) => {
+])("a purge command encodes to the expected bytes, and decodes back: %s", ([hex, command]) => {
   expect(Payload.encode(command).toString("hex")).toBe(hex)
   expect(Result.getOrThrow(Payload.decode(Buffer.from(hex, "hex")))).toEqual(command)
 })
 
-it("the purge record round-trips through the golden bytes", () => {
+it("the on-disk record of a purge's progress encodes to the expected bytes, and decodes back", () => {
   const purge: PurgeRecord.Purge = {
     stage: "files",
     revision: 5 as Revision,

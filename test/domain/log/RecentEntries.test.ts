@@ -12,8 +12,8 @@ const entriesOf = (from: number, count: number, term: number, bytes = 1): Array<
     data: new Uint8Array(bytes)
   }))
 
-describe("the cache of recent entries", () => {
-  it("returns the entry that was written last at an index, or nothing", () => {
+describe("the cache of recent log entries", () => {
+  it("never returns a replaced or truncated entry, and always holds the last entry, over random appends", () => {
     const numbers = seededNumbers(1)
     const recent = new RecentEntries()
     const log = new Map<number, Entry>()

@@ -8,8 +8,8 @@ const groupId = 7 as GroupId
 // Checksum: Python's zlib.crc32(b"snapshotPointer\0" + 0007 + the 32 bytes before).
 const golden = hex("0000000000001122 0000000000000004 0000000000000120 0000000000000003 c2d8e9a2")
 
-describe("SnapshotPointerRecord", () => {
-  it("is the golden bytes", () => {
+describe("the on-disk record of the log's snapshot position (SnapshotPointer)", () => {
+  it("encodes to the expected bytes", () => {
     const pointer = {
       index: 0x1122 as LogIndex,
       term: 4 as Term,
@@ -20,7 +20,7 @@ describe("SnapshotPointerRecord", () => {
   })
 
   it.prop(
-    "round-trips",
+    "decodes to what was encoded, for random field values",
     { groupId: GroupId, index: LogIndex, term: Term, generation: StateGeneration },
     ({ groupId, ...rest }) => {
       const pointer = { ...rest, cutover: Math.floor(rest.index / 2) as LogIndex }
