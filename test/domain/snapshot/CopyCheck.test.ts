@@ -10,14 +10,14 @@ function walk(pages: Array<string>, count: number) {
   ]
 }
 
-it("the check of a copy accepts an intact table", () =>
+it("reading a table for a snapshot or backup returns all rows if their order and count are correct", () =>
   expect(walk(["ab", "c"], 3).flat()).toHaveLength(3))
 
-it("the check of a copy refuses a key out of order, even between pages", () => {
+it("reading a table for a snapshot or backup throws on a key that is out of order, even across two range reads", () => {
   expect(() => walk(["acb"], 3)).toThrow("out of order")
   expect(() => walk(["ab", "b"], 3)).toThrow("out of order")
 })
 
-it("the check of a copy refuses a table that has lost a row", () => {
+it("reading a table for a snapshot or backup throws if the table has fewer rows than its recorded count", () => {
   expect(() => walk(["ac"], 3)).toThrow("2 rows instead of 3")
 })

@@ -11,8 +11,8 @@ const problemOf = (snapshot: readonly [number, number], sidecar: readonly [numbe
     sidecar: { cutover: at(sidecar[0]), applied: at(sidecar[1]) }
   })
 
-describe("snapshot and sidecar (SPEC §17)", () => {
-  it("are refused with both cutover indexes if these differ", () => {
+describe("the check that a snapshot's header and the sidecar agree on the cutover index (SPEC §17)", () => {
+  it("fails with an error that holds both cutover indexes if they differ", () => {
     expect(problemOf([9, 3], [4, 10])).toMatchObject({
       _tag: "EnvelopeCutoverDivergence",
       snapshotIndex: 9,
@@ -23,21 +23,25 @@ describe("snapshot and sidecar (SPEC §17)", () => {
   })
 
   it.each([
-    ["neither is cut over", [5, 0], [0, 9]],
-    ["both name one cutover", [5, 3], [3, 9]],
+    ["neither has a cutover index", [5, 0], [0, 9]],
+    ["both have the same cutover index", [5, 3], [3, 9]],
     ["the marker came after the snapshot", [5, 0], [6, 9]],
     ["the marker is the snapshot's last entry", [5, 5], [5, 5]],
     ["the state has yet to replay the marker", [5, 4], [0, 3]]
-  ] as const)("agree when %s", (_, snapshot, sidecar) => {
+  ] as const)("passes when %s", (_, snapshot, sidecar) => {
     expect(problemOf(snapshot, sidecar)).toBeUndefined()
   })
 
   it.each([
-    ["the header misses the marker at its own index", [5, 0], [5, 9]],
-    ["the header misses a marker before", [5, 0], [1, 9]],
+    ["the header has no cutover, but the sidecar has one at the snapshot's index", [5, 0], [5, 9]],
+    [
+      "the header has no cutover, but the sidecar has one before the snapshot's index",
+      [5, 0],
+      [1, 9]
+    ],
     ["the state has just applied the header's marker, but has no cutover", [5, 4], [0, 4]],
     ["the state is far beyond the header's marker, but has no cutover", [5, 4], [0, 9]]
-  ] as const)("disagree when %s", (_, snapshot, sidecar) => {
+  ] as const)("fails when %s", (_, snapshot, sidecar) => {
     expect(problemOf(snapshot, sidecar)?._tag).toBe("EnvelopeCutoverDivergence")
   })
 
@@ -45,7 +49,7 @@ describe("snapshot and sidecar (SPEC §17)", () => {
    * The model: a log has at most one marker. A snapshot and a state are consistent if some marker index (0
    * for none) explains both the header at `s` and the sidecar at `a`.
    */
-  it("disagree exactly when no single log could produce both, for all small indexes", () => {
+  it("fails exactly when no single log could have produced both, for all combinations of small indexes", () => {
     const size = 7
     let agreements = 0
     for (let s = 1; s < size; s++) {

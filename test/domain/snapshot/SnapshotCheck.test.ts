@@ -25,15 +25,15 @@ const reasonOf = (
   return failure._tag === "SnapshotInconsistent" ? failure.reason : failure._tag
 }
 
-describe("SnapshotCheck", () => {
-  it("accepts a state that matches the header, and returns it", () => {
+describe("the check of a snapshot's state", () => {
+  it("accepts and returns a state that matches the snapshot's header", () => {
     const { reader } = saved()
     const checked = Result.getOrThrow(SnapshotCheck.check(reader, { ...identity, of }))
     expect(checked.applied).toMatchObject({ index: 9, term: 3 })
     expect(checked.members.configuration.voters).toEqual([1, 2, 3])
   })
 
-  it("refuses a state that differs from the header, and names the difference", () => {
+  it("refuses a state that is empty or has an unexpected index, term, cutover index or cluster id, and names the difference", () => {
     const { reader } = saved()
     const other = ClusterId.make("ff".repeat(16))
     expect(reasonOf(reader, { of: { ...of, ceiling: 10 as LogIndex } })).toBe("appliedIndex")
@@ -50,8 +50,8 @@ describe("SnapshotCheck", () => {
   })
 })
 
-describe("DurableSnapshot", () => {
-  it("returns the state's position and configuration, or nothing before the first entry", () => {
+describe("DurableSnapshot.read", () => {
+  it("returns the stored state's applied index, term and membership, or undefined if no entry has been applied", () => {
     const { groupId } = identity
     expect(DurableSnapshot.read(saved().reader, groupId)).toMatchObject({
       index: 9,

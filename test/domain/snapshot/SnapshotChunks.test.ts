@@ -47,8 +47,8 @@ const rowsOf = (state: MemoryState): ReadonlyArray<string> =>
     state.tables[table].range({}).map((row) => described({ table, ...row }))
   )
 
-describe("SnapshotChunks", () => {
-  it("a backup holds neither sessions nor the history", () => {
+describe("splitting the state into snapshot chunks", () => {
+  it("omits exactly the tables `sessions` and `history` if the chunks are for a backup file", () => {
     const state = new MemoryState()
     for (const table of tablesInOrder) state.tables[table].set("k", Buffer.from(`row of ${table}`))
     const chunks = new SnapshotChunks(readerOf(state), of, { isForFile: true })
@@ -58,7 +58,7 @@ describe("SnapshotChunks", () => {
     expect(omitted).toEqual(["sessions", "history"])
   })
 
-  it("every row of every table is in the stream, once and in order", () => {
+  it("emits every row of every table, once and in order", () => {
     for (let seed = 1; seed <= 8; seed++) {
       const state = randomState(seed)
       let pageMax = 0

@@ -16,13 +16,13 @@ const v2Longer = hex("5345414c534e5032 0013 0000000000010203 0000000000000405 aa
 
 const decode = (bytes: Uint8Array) => Result.getOrThrow(SnapshotHeader.decode(bytes))
 
-describe("SnapshotHeader", () => {
+describe("a snapshot's header", () => {
   it("is encoded as version 1 without a cutover index, and as version 2 with one", () => {
     expect(SnapshotHeader.encode(header(0x010203, 0))).toEqual(v1)
     expect(SnapshotHeader.encode(header(0x010203, 0x0405))).toEqual(v2)
   })
 
-  it("decodes v1 and v2, and returns the offset of the body", () => {
+  it("is decoded in versions 1 and 2, together with the offset at which the snapshot's body starts", () => {
     const body = Buffer.from("body")
     expect(decode(Buffer.concat([v1, body]))).toEqual({ header: header(0x010203, 0), bodyFrom: 16 })
     expect(decode(Buffer.concat([v2, body]))).toEqual({
@@ -31,7 +31,7 @@ describe("SnapshotHeader", () => {
     })
   })
 
-  it("skips extra header fields of a newer release, and still finds the start of the body", () => {
+  it("is decoded with the correct offset of the body even if a newer release has added fields", () => {
     const read = decode(Buffer.concat([v2Longer, Buffer.from("body")]))
     expect(read).toEqual({ header: header(0x010203, 0x0405), bodyFrom: 29 })
     const longest = Buffer.alloc(SnapshotHeader.bytesMax)
@@ -40,7 +40,7 @@ describe("SnapshotHeader", () => {
     expect(decode(longest).bodyFrom).toBe(SnapshotHeader.bytesMax)
   })
 
-  it("refuses every other version, and bytes that are not a snapshot", () => {
+  it("fails to decode with any version other than 1 or 2, or with the wrong magic bytes", () => {
     for (let version = 0; version < 256; version++) {
       const bytes = Buffer.from(v2)
       bytes[7] = version
@@ -54,7 +54,7 @@ describe("SnapshotHeader", () => {
     expect(failureOf(SnapshotHeader.decode(three)).message).toContain("version 3")
   })
 
-  it("refuses every truncation", () => {
+  it("fails to decode if it is truncated at any length", () => {
     for (const bytes of [v1, v2, v2Longer]) {
       for (let length = 0; length < bytes.length; length++) {
         const failure = failureOf(SnapshotHeader.decode(bytes.subarray(0, length)))
@@ -65,7 +65,7 @@ describe("SnapshotHeader", () => {
     expect(failureOf(SnapshotHeader.decode(short))).toMatchObject({ reason: "truncated" })
   })
 
-  it("refuses impossible indexes, and a v2 without a cutover", () => {
+  it("is refused if its index is out of range or below the cutover index, or if version 2 has no cutover index", () => {
     const refused = (digits: string) => failureOf(SnapshotHeader.decode(hex(digits)))
     const v2Of = (ceiling: string, cutover: string) =>
       refused(`5345414c534e5032 0010 ${ceiling} ${cutover}`)

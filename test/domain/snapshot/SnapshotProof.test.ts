@@ -50,7 +50,7 @@ const readHead = (bytes: Uint8Array): Head => {
 }
 
 describe("the proof of a snapshot file's origin", () => {
-  it("equals the HMAC that another implementation computes", () => {
+  it("equals a test vector that an independent HMAC implementation computed", () => {
     // Computed with Python's hmac.
     const proof = SnapshotProof.prove(SnapshotProof.keyOf(kek), Buffer.from("SEALFIL"))
     expect(proof.toString("hex")).toBe(
@@ -73,7 +73,7 @@ describe("the proof of a snapshot file's origin", () => {
     expect(isProven(unproven)).toBe(false)
   })
 
-  it("becomes invalid, as does the signature, if any header field or the file's encryption key changes", () => {
+  it("has an HMAC and a signature that both become invalid if a header field or the file's encryption key changes", () => {
     const origin = {
       proofs: [prove(unproven)],
       signature: SnapshotProof.sign(clusterKey, provable(unproven))
@@ -98,7 +98,7 @@ describe("the proof of a snapshot file's origin", () => {
     }
   })
 
-  it("has a signature that identifies its key, and is invalid if any byte changes", () => {
+  it("has a signature that identifies the signing key, and that is invalid if any of its bytes changes", () => {
     const signature = SnapshotProof.sign(clusterKey, provable(unproven))
     // Check by hand, with Node's Ed25519 and the fingerprint that clients hold for this key.
     expect(signature.subarray(0, 32).equals(NodeKey.publicOf(clusterKey))).toBe(true)
@@ -115,7 +115,7 @@ describe("the proof of a snapshot file's origin", () => {
     expect(signedBy(new Uint8Array(96))).toBeUndefined()
   })
 
-  it("is not valid for frames that were encrypted with another key", () => {
+  it("cannot be reused for forged content: the header still verifies, but content encrypted with another key fails to decrypt", () => {
     const head = { ...unproven, origin: { proofs: [prove(unproven)] } }
     const forged = new SnapshotFileWriter(head, keyOf(2))
     const reader = new SnapshotFileReader()

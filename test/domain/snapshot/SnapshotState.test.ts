@@ -26,7 +26,7 @@ const member = {
   pin: "ab".repeat(32) as Pin
 }
 
-it("a restored cluster keeps the old cluster's data keys and progress, but none of its members", () => {
+it("a cluster restored from a snapshot keeps the old cluster's DEKs, applied index and term, but none of its members", () => {
   const old = stateAt(9, 2)
   const keys = [keyOf(5, "storage", clusterId), keyOf(6, "raft", clusterId)]
   const active = { storage: 5 as KeyId, raft: 6 as KeyId }
@@ -59,7 +59,7 @@ it("a restored cluster keeps the old cluster's data keys and progress, but none 
 })
 
 it.each([true, false])(
-  "a restored cluster requires access files if the old cluster did (keepsAccess: %s)",
+  "a restored cluster requires access files if the old cluster did, whether or not it keeps the old grants (keepsAccess: %s)",
   (keepsAccess) => {
     const grant = { name: "app", role: "read", prefix: new Uint8Array(), pin: member.pin } as const
     const access = new Map([["app", grant]])
@@ -79,7 +79,7 @@ it.each([true, false])(
 )
 
 it.each([true, false])(
-  "a restored cluster inherits `isSealedFromStart`: %s",
+  "a restored cluster inherits whether the old cluster was encrypted from its start (isSealedFromStart: %s)",
   (isSealedFromStart) => {
     const old = stateAt(9, 2)
     old.members = { ...old.members, level: Level.accessStaysClosed, isSealedFromStart }

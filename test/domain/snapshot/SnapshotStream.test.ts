@@ -78,8 +78,8 @@ function cut(stream: Buffer, seed: number): ReadonlyArray<Buffer> {
   return pieces
 }
 
-describe("a snapshot as a stream (SPEC §16)", () => {
-  it("is the golden bytes", () => {
+describe("a snapshot stream (SPEC §16)", () => {
+  it("encodes to the expected bytes, and decodes back", () => {
     expect(Buffer.concat(encoded(two))).toEqual(golden)
     expect(read([golden])).toEqual({ of, rows: two, isComplete: true })
   })
@@ -91,7 +91,7 @@ describe("a snapshot as a stream (SPEC §16)", () => {
     expect(read([stream])).toMatchObject({ of: plain, isComplete: true })
   })
 
-  it("is the same however it is cut, in chunks of a bounded size", () => {
+  it("is encoded in chunks of limited size, and decodes to the same rows however its bytes are split", () => {
     for (let seed = 0; seed < 12; seed++) {
       const rows = randomRows(seed)
       const pieces = encoded(rows)
@@ -101,7 +101,7 @@ describe("a snapshot as a stream (SPEC §16)", () => {
     }
   })
 
-  it("is not complete before its last byte", () => {
+  it("is not reported as complete by the decoder until its last byte arrives", () => {
     const stream = Buffer.concat(encoded(two))
     for (let length = 0; length < stream.length; length++) {
       const result = read([stream.subarray(0, length)])
@@ -109,7 +109,7 @@ describe("a snapshot as a stream (SPEC §16)", () => {
     }
   })
 
-  it("with a flipped bit is refused or stays incomplete", () => {
+  it("is refused or never reported as complete if any single bit is flipped", () => {
     for (let bit = 0; bit < 8 * golden.length; bit++) {
       const damaged = Buffer.from(golden)
       damaged[bit >>> 3]! ^= 1 << (bit & 7)
@@ -118,7 +118,7 @@ describe("a snapshot as a stream (SPEC §16)", () => {
     }
   })
 
-  it("that lost a chunk, has one twice, or one of another snapshot is refused", () => {
+  it("is refused if a chunk is missing, is repeated or comes from another snapshot", () => {
     const large = Array.from({ length: 40 }, (_, at) =>
       row("kv", String(at).padStart(3, "0"), Buffer.alloc(30_000, at))
     )
@@ -133,13 +133,13 @@ describe("a snapshot as a stream (SPEC §16)", () => {
     expect(read([header, ...chunks])).toMatchObject({ isComplete: true })
   })
 
-  it("with rows out of order, or twice, is refused", () => {
+  it("is refused if its rows are out of order or repeated", () => {
     expect(read(encoded([row("kv", "b", ""), row("kv", "a", "")]))).toBe("notCanonical")
     expect(read(encoded([row("kv", "a", ""), row("kv", "a", "")]))).toBe("notCanonical")
     expect(read(encoded([row("kv", "a", ""), row("applied", "a", "")]))).toBe("notCanonical")
   })
 
-  it("handles a chunk with more rows than a function call can take as arguments", () => {
+  it("is decoded without a stack overflow if one chunk has 300,000 rows", () => {
     const [header] = encoded([])
     const count = 300_000
     const payload = Buffer.alloc(8 + 10 * count)

@@ -37,7 +37,7 @@ const make = () => {
   return { commit, copied: readerOver(empty, () => [copied]), copy, reader, take }
 }
 
-describe("StateCopy", () => {
+describe("copying the state while writes continue", () => {
   it("copies a row again only if it changed after it was copied", () => {
     const { commit, copied, copy, reader, take } = make()
     commit([
@@ -62,7 +62,7 @@ describe("StateCopy", () => {
     expect(copy.next()).toEqual([])
   })
 
-  it("ends up equal to the original state, whatever is committed while the copy is in progress", () => {
+  it("yields a copy that equals the final state, over random concurrent commits", () => {
     for (let seed = 1; seed <= 30; seed++) {
       const numbers = seededNumbers(seed)
       const { commit, copied, copy, reader, take } = make()
