@@ -8,14 +8,14 @@ const at = (id: number, index: number) => ({
   lastIndex: index as LogIndex
 })
 
-describe("idle sessions", () => {
+describe("the tracker of idle client sessions", () => {
   const sessions = [at(1, 7), at(2, 5)]
   const look = (idle: IdleSessions, applied: number, nowMillis: number) => {
     idle.note(applied as LogIndex, nowMillis)
     return idle.among(sessions)
   }
 
-  it("may expire once the idle time has passed since their last entry, the oldest first", () => {
+  it("lists a session for expiry once idleMillis have passed since its last log entry, the oldest session first", () => {
     const idle = new IdleSessions({ idleMillis: 100 })
     expect(look(idle, 6, 1_000)).toEqual([])
     expect(look(idle, 6, 1_099)).toEqual([])
@@ -24,7 +24,7 @@ describe("idle sessions", () => {
     expect(look(idle, 9, 1_200)).toEqual([at(2, 5), at(1, 7)])
   })
 
-  it("start their idle time again after `forget` clears the tracker", () => {
+  it("measures every session's idle time from zero again after `forget` is called", () => {
     const idle = new IdleSessions({ idleMillis: 100 })
     look(idle, 5, 900)
     look(idle, 7, 1_000)

@@ -28,13 +28,13 @@ const goldenCounted = hex(`01 00 a1b2c3d4 0005 0a0b0c0d0e0f 00000003
 const open = (changed: Partial<ResultEnvelope.Binding>, sealed: Uint8Array = golden) =>
   ResultEnvelope.open(keys, { ...binding, ...changed }, sealed)
 
-describe("ResultEnvelope", () => {
-  it("is the golden bytes", () => {
+describe("the encrypted write result that a session stores for retries", () => {
+  it("equals a test vector from an independent implementation, and decrypts back", () => {
     expect(ResultEnvelope.seal(Samples.storageKey, binding, result)).toEqual(golden)
     expect(Result.getOrThrow(open({}))).toEqual(result)
   })
 
-  it("decrypts a fixed sample whose nonce came from a counter instead of being derived", () => {
+  it("can also be decrypted if its nonce came from a counter instead of being derived", () => {
     expect(Result.getOrThrow(open({}, goldenCounted))).toEqual(result)
   })
 
@@ -44,11 +44,11 @@ describe("ResultEnvelope", () => {
     { position: 4 },
     { sequence: 0x0102030404 },
     { sessionId: SessionId.make("d0d1d2d3d4d5d6d7d8d9dadbdcdddede") }
-  ])("does not open in another context: %j", (changed) => {
+  ])("fails to decrypt if a field of its AAD differs: %j", (changed) => {
     expect(open(changed)).toMatchObject({ failure: { reason: "tagMismatch" } })
   })
 
-  it("does not open with a flipped bit, nor under another key", () => {
+  it("fails to decrypt if any single bit is flipped, or with another DEK", () => {
     for (const { changed } of flippedBits(golden)) {
       expect(Result.isFailure(open({}, changed))).toBe(true)
     }
@@ -62,7 +62,7 @@ describe("ResultEnvelope", () => {
   })
 })
 
-describe("a derived key", () => {
+describe("a key derived from a DEK", () => {
   it("is cached for each purpose, and differs from its parent key and from the keys for other purposes", () => {
     const { storageKey } = Samples
     expect(storageKey.derived("a")).toBe(storageKey.derived("a"))

@@ -21,7 +21,7 @@ function replay(hasLostRows = false) {
   return { doubts, write }
 }
 
-it("a recovery's log replay with damaged sessions applies a write once, even if its entry is rolled back and repeated", () => {
+it("a recovery's log replay with a damaged session table still detects a retried write, even if the same entries are replayed twice", () => {
   const { doubts, write } = replay()
   for (let attempt = 0; attempt < 2; attempt++)
     expect([write(5, 1), write(6, 2), write(7, 1)]).toEqual(["applied", "applied", "Repeated"])
@@ -48,7 +48,7 @@ it("a recovery's log replay treats a repeated sequence number as a new write onc
   expect([write(8, 1), write(9, 1)]).toEqual(["applied", "Repeated"])
 })
 
-it("a replay that tolerates damaged sessions still throws on damage in another table", () => {
+it("a recovery's log replay, which tolerates a damaged session table, still throws on damage in the kv table", () => {
   const step = { _tag: "Reseal", keyId: 1 as never, rowsMax: 1, bytesMax: 1 } as const
   expect(() => replay().doubts.around(step, 5 as LogIndex, damageIn("kv"))).toThrow("is damaged")
 })

@@ -23,8 +23,8 @@ const result = {
   is: { index: index(0x0a0b), position: 3, isSealed: false, bytes: Buffer.from("res") }
 }
 
-describe("SessionRecord", () => {
-  it("is the golden bytes", () => {
+describe("an on-disk record of the session table", () => {
+  it("encodes to the expected bytes, and decodes back", () => {
     expect(SessionRecord.encodeCount(groupId, 3)).toEqual(count)
     expect(SessionRecord.sessionKey(sessionId)).toEqual(session.key)
     expect(SessionRecord.encodeSession(groupId, session.key, session.is)).toEqual(session.value)
@@ -36,7 +36,7 @@ describe("SessionRecord", () => {
     expect(Result.getOrThrow(SessionRecord.decodeCount(groupId, count))).toBe(3)
   })
 
-  it("is refused with a flipped bit, under another key, or in another group", () => {
+  it("fails to decode if a bit is flipped, or if it is read under another row key or in another Raft group", () => {
     for (const { changed: value } of flippedBits(result.value)) {
       const decoded = SessionRecord.decodeResult(groupId, { key: result.key, value })
       expect(failureOf(decoded)).toMatchObject({ _tag: "RecordCorrupted" })
@@ -57,7 +57,7 @@ describeTotalDecoder("session record", {
   isDelimited: true
 })
 
-describeTotalDecoder("recorded result", {
+describeTotalDecoder("session's stored write result", {
   decode: (value) => SessionRecord.decodeResult(groupId, { key: result.key, value }),
   valid: [result.value],
   failures: ["RecordCorrupted"],

@@ -94,7 +94,7 @@ const repeated = (result: string) => ({ _tag: "Repeated", result: text(result) }
 const refused = (tag: string) => ({ _tag: "Refused", refusal: { _tag: tag } })
 
 describe("client sessions (SPEC §7)", () => {
-  it("answer a repeated write with its first result, whatever came between", () => {
+  it("answer a retried write with its first result, even after other writes", () => {
     const table = tableOn()
     expect(table.open(a)).toEqual({ _tag: "Opened" })
     expect(table.open(b)).toEqual({ _tag: "Opened" })
@@ -107,7 +107,7 @@ describe("client sessions (SPEC §7)", () => {
     expect(table.find(b, 2)._tag).toBe("New")
   })
 
-  it("keep the results of earlier entries when a later transaction is abandoned", () => {
+  it("keep the results of earlier writes, but not the result of a write whose storage transaction is abandoned", () => {
     const { disk, store } = stateOnDisk()
     const context = { groupId, keys: allKeys, sidecar: sealing, gathers: true }
     const writes = new SessionWrites()
@@ -144,7 +144,7 @@ describe("client sessions (SPEC §7)", () => {
     expect(table.find(a, 1)._tag).toBe("New")
   })
 
-  it("do not expire if they were used after they were found idle", () => {
+  it("do not expire if they wrote again between being found idle and the expiry command", () => {
     const table = tableOn()
     table.open(a, 4)
     table.write(a, 1, text("one"), 9)
@@ -155,7 +155,7 @@ describe("client sessions (SPEC §7)", () => {
     expect(table.find(a, 1)).toMatchObject(refused("SessionUnknown"))
   })
 
-  it("drop the oldest results above the count limit, and refuse retries of those writes", () => {
+  it("drop their oldest stored write results above the count limit, and refuse retries of those writes", () => {
     const table = tableOn()
     table.open(a)
     const { sessionResultsMax } = Limits
@@ -170,7 +170,7 @@ describe("client sessions (SPEC §7)", () => {
     expect(table.rows()).toHaveLength(2 + sessionResultsMax)
   })
 
-  it("drop results above the byte limit, but never the newest result", () => {
+  it("drop their oldest stored write results above the byte limit, but never the newest result", () => {
     const table = tableOn()
     table.open(a)
     const large = Buffer.alloc(Limits.sessionResultBytesMax)
@@ -183,7 +183,7 @@ describe("client sessions (SPEC §7)", () => {
     expect(table.find(a, 3)).toEqual(repeated("three"))
   })
 
-  it("drop the same results as a simple model", () => {
+  it("drop the results with the lowest sequence numbers at the count and byte limits, over random out-of-order writes", () => {
     const numbers = seededNumbers(9)
     const { sessionResultBytesMax, sessionResultsMax } = Limits
     for (const resultBytesMax of [20, 20_000]) {
@@ -216,7 +216,7 @@ describe("client sessions (SPEC §7)", () => {
     }
   })
 
-  it("drop many results in one transaction without scanning the rows already dropped", () => {
+  it("drop many old write results in one storage transaction without scanning the rows already dropped", () => {
     const { store } = stateOnDisk()
     const context = { groupId, keys: allKeys, sidecar: plain, gathers: false }
     const writes = new SessionWrites()
@@ -250,7 +250,7 @@ describe("client sessions (SPEC §7)", () => {
     expect([removed.length, passed]).toEqual([2_000 - Limits.sessionResultsMax, 0])
   })
 
-  it("are bounded in number", () => {
+  it("cannot be opened beyond sessionsMax until another session expires", () => {
     const table = tableOn()
     for (let at = 0; at < Limits.sessionsMax; at++) table.open(idOf(at))
     expect(table.open(idOf(-1 >>> 0))).toMatchObject(refused("TooManySessions"))
@@ -259,7 +259,7 @@ describe("client sessions (SPEC §7)", () => {
     expect(table.open(idOf(-1 >>> 0))).toEqual({ _tag: "Opened" })
   })
 
-  it("are listed in pages, with the entry of their last write", () => {
+  it("are listed with pagination, each with the log index of its last use", () => {
     const table = tableOn()
     for (const [at, id] of [idOf(3), a, b].entries()) table.open(id, at + 1)
     table.write(a, 1, text("one"), 30)
@@ -271,7 +271,7 @@ describe("client sessions (SPEC §7)", () => {
     expect(table.list(firstPage[1]!.sessionId).map(({ sessionId }) => sessionId)).toEqual([b])
   })
 
-  it("store plaintext results only until the storage envelope is enabled", () => {
+  it("store write results in plaintext before the storage envelope is enabled, and encrypted afterwards", () => {
     const table = tableOn(sealing)
     table.open(a)
     table.write(a, 1, text("of before"), 10)
@@ -285,7 +285,7 @@ describe("client sessions (SPEC §7)", () => {
     expect(table.find(a, 2)).toEqual(repeated("a secret value"))
   })
 
-  it("report corruption for a result that was moved, or is plaintext but should be sealed", () => {
+  it("report corruption for an encrypted result that was copied to another row, or a plaintext result that should be encrypted", () => {
     const table = tableOn(sealing)
     table.open(a)
     for (const sequence of [1, 2, 3]) table.write(a, sequence, text("one"), 11)
@@ -304,7 +304,7 @@ describe("client sessions (SPEC §7)", () => {
   })
 
   it.each([false, true])(
-    "agree with a map over random writes, repetitions and expiries (gathered: %s)",
+    "apply each write once, as a reference model does, over random writes, retries and expiries (results packed in one row: %s)",
     (gathers) => {
       const numbers = seededNumbers(3)
       for (let round = 0; round < 20; round++) {
@@ -339,7 +339,7 @@ describe("client sessions (SPEC §7)", () => {
     }
   )
 
-  it("write the same rows regardless of the cache and the size of the commits", () => {
+  it("store identical rows for the same writes, whether or not their in-memory cache is cleared in between", () => {
     const numbers = seededNumbers(11)
     for (let round = 0; round < 12; round++) {
       const [one, other] = [tableOn(sealing), tableOn(sealing)]
@@ -361,7 +361,7 @@ describe("client sessions (SPEC §7)", () => {
     }
   })
 
-  it("answer retries from a packed row of results, and report an invalid row as corruption", () => {
+  it("answer retries from a row that packs several write results, and report corruption if that row is malformed or wrongly in plaintext", () => {
     const table = tableOn(sealing, true)
     table.open(a)
     table.write(a, 1, text("in clear"), 10)
