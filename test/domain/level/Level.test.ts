@@ -41,8 +41,8 @@ const adding = (described: Member) =>
 const reasonOf = ({ outcome }: ReturnType<typeof Members.apply>) =>
   outcome._tag === "Refused" ? outcome.reason : undefined
 
-describe("the format level of a cluster", () => {
-  it("rises by one step at a time, and only if the command lists exactly the members' pins", () => {
+describe("a cluster's level (the version of its data formats)", () => {
+  it("is raised only to the next level, and only by a RaiseLevel command that lists exactly the members' pins", () => {
     expect(raised(2, 1, 2).outcome).toEqual({ _tag: "Applied" })
     expect([pinned.level, pinned.byId.get(id(2))?.pin]).toEqual([2, pin(2)])
     for (const stale of [raised(3, 1, 2), raised(2, 1), raised(2, 1, 2, 3), raised(2, 1, 3)]) {
@@ -61,7 +61,7 @@ describe("the format level of a cluster", () => {
     expect(Members.raised(founded, { ...again, pins: shared }).outcome._tag).toBe("Stale")
   })
 
-  it("decides whether a member may have a pin: level 1 refuses the pin as malformed", () => {
+  it("must be at least 2 to add a member with a pin: level 1 refuses the change as malformed", () => {
     const change = adding(member(3, { pin: pin(3) }))
     expect(reasonOf(Members.apply(founded, change))).toBe("malformedContext")
     expect(MembersContext.decode(change.context, Level.first)).toBeUndefined()
@@ -81,7 +81,7 @@ describe("the format level of a cluster", () => {
     expect(moved.byId.get(id(2))?.address).toEqual(address)
   })
 
-  it("is stored in the member records, which keep their old format at level 1", () => {
+  it("round-trips through the members table, whose records have version 1 at level 1 and version 2 at level 2", () => {
     const rowsOf = (members: Members.Members) =>
       MembersRecord.changed(groupId, Members.empty, members).map(({ key, value }) => ({
         key,
@@ -96,7 +96,7 @@ describe("the format level of a cluster", () => {
     expect(rowsOf(pinned).map(({ value }) => value[0])).toEqual([2, 2, 2])
   })
 
-  it("decides whether the cluster key can be renewed and recorded", () => {
+  it("must have reached Level.clusterKeyRenewal for a renewal of the cluster key to be applied and stored", () => {
     const keyId = 0x01020304 as KeyId
     for (const level of [Level.clientGrants, Level.clusterKeyRenewal]) {
       const members = { ...pinned, level }
@@ -113,7 +113,7 @@ describe("the format level of a cluster", () => {
     expect(Members.renewed(renewed, keyId).outcome._tag).toBe("AlreadySo")
   })
 
-  it("decides whether access stays restricted after the last grant is revoked, until an operator opens it", () => {
+  it("from Level.accessStaysClosed on keeps access restricted after the last grant is revoked, until an OpenAccess command", () => {
     const grant = { name: "app", role: "write", prefix: Buffer.alloc(0), pin: pin(7) } as const
     const closedAfter = (members: Members.Members, ...commands: ReadonlyArray<AccessCommand>) => {
       const last = commands.reduce(
@@ -150,7 +150,7 @@ describe("the format level of a cluster", () => {
     }
   })
 
-  it("decides whether a grant records which cluster key its client uses", () => {
+  it("must have reached Level.fingerprintTracking for a grant to record which cluster key its client uses", () => {
     const current = 0x01020304 as KeyId
     const grant = { name: "app", role: "write", prefix: Buffer.alloc(0), pin: pin(7) } as const
     const use = { _tag: "ClusterKeySeen", pin: pin(7), keyId: current, day: 5 } as const
@@ -177,7 +177,7 @@ describe("the format level of a cluster", () => {
     }
   })
 
-  it("is raised by its own entry, which decodes as UnknownOpcode for a later release's level", () => {
+  it("round-trips in a RaiseLevel command, but decoding fails with UnknownOpcode for a level that this release does not know", () => {
     const command = { _tag: "RaiseLevel", level: 2, pins: pinsOf(2, 1) } as const
     const bytes = Payload.encode(command)
     expect(bytes.subarray(0, 5).toString("hex")).toBe("0701020002")
