@@ -45,19 +45,19 @@ const memberBytes = hex(`5345414c4f4743 01 0102030405060708 ${"c0".repeat(16)} 0
   02 6e32 ${"20".repeat(16)} 02 00010000 ${"0e".repeat(16)} 05 302e312e30 02 0102 0904
   01 00000007 ${"bb".repeat(32)}`)
 
-describe("a node's answer to the leader's capability challenge", () => {
-  it("is the golden bytes", () => {
+describe("a node's answer to the leader's check that it can encrypt (CapabilityAnswer)", () => {
+  it("encodes to the expected bytes, and decodes back", () => {
     expect(CapabilityAnswer.encode(newcomer)).toEqual(newcomerBytes)
     expect(CapabilityAnswer.encode(member)).toEqual(memberBytes)
     expect(Result.getOrThrow(CapabilityAnswer.decode(newcomerBytes))).toEqual(newcomer)
     expect(Result.getOrThrow(CapabilityAnswer.decode(memberBytes))).toEqual(member)
   })
 
-  it("does not truncate an epoch above 16 bits, so that the leader can refuse it", () => {
+  it("keeps a local epoch above 16 bits intact when it is decoded, so that the leader can refuse the epoch", () => {
     expect(Result.getOrThrow(CapabilityAnswer.decode(memberBytes)).epoch).toBe(65_536)
   })
 
-  it("lists the proofs by ascending key id, whatever order the keystore returned", () => {
+  it("encodes its proofs of holding each DEK by ascending key id, whatever order they are passed in", () => {
     const proofs = [7, 0xfffffffe].map((id) => ({
       keyId: KeyId.make(id),
       proof: Buffer.alloc(32, id)

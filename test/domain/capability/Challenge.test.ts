@@ -36,14 +36,14 @@ const reasonOf = (bytes: Uint8Array) => {
   return Result.isFailure(read) ? read.failure.reason : undefined
 }
 
-describe("the leader's capability challenge to a node", () => {
-  it("is the golden bytes", () => {
+describe("the leader's challenge that asks a node to prove that it holds the DEKs", () => {
+  it("encodes to the expected bytes, and decodes back", () => {
     expect(Challenge.encode(empty)).toEqual(emptyBytes)
     expect(Challenge.encode(full)).toEqual(fullBytes)
     expect(Result.getOrThrow(Challenge.decode(fullBytes))).toEqual(full)
   })
 
-  it("is refused if its data keys are out of order, or two have the same purpose", () => {
+  it("fails to decode if its DEKs are not sorted by key id, or if two have the same purpose", () => {
     const [raft, storage] = full.keys as [Challenge.AskedKey, Challenge.AskedKey]
     const read = (keys: ReadonlyArray<Challenge.AskedKey>) =>
       reasonOf(Challenge.encode({ ...empty, keys }))
@@ -52,7 +52,7 @@ describe("the leader's capability challenge to a node", () => {
     expect(read([raft, { ...storage, purpose: "raft" }])).toBe("outOfRange")
   })
 
-  it("is never longer than its bound", () => {
+  it("encodes to exactly bytesMax bytes when its wrapped DEKs have the maximum size", () => {
     const wrapped = Buffer.alloc(Limits.wrappedDekBytesMax)
     const longest = { ...full, keys: full.keys.map((key) => ({ ...key, wrapped })) }
     expect(Challenge.encode(longest)).toHaveLength(Challenge.bytesMax)

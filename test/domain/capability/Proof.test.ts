@@ -16,15 +16,15 @@ const keyOf = (id: number, first = 0) =>
     Uint8Array.from({ length: 32 }, (_, at) => first + at)
   )
 
-describe("the proof that a node holds a key", () => {
-  it("is what another implementation of HKDF and HMAC computes", () => {
+describe("the proof that a node holds a DEK", () => {
+  it("equals a test vector that an independent implementation of HKDF and HMAC computed", () => {
     // Computed with Python's hmac and hashlib, from the layout in Proof.ts.
     expect(Proof.prove(keyOf(0x01020304), subject).toString("hex")).toBe(
       "7830141495fec1623dca19a85a7c3e565dae42ef5072f7ab261ac89d060e4914"
     )
   })
 
-  it("is valid only for its key, its challenge and its node", () => {
+  it("verifies only with the DEK, the challenge's nonce, the cluster and the node that it was made for", () => {
     const key = keyOf(0x01020304)
     const proof = Proof.prove(key, subject)
     expect(Proof.isProof(key, subject, proof)).toBe(true)

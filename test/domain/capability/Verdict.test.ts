@@ -42,8 +42,8 @@ const facts: Verdict.Facts = {
 const reasonOf = (answer: Partial<CapabilityAnswer>, known: Partial<Verdict.Facts> = {}) =>
   Verdict.judge(target, { ...able, ...answer }, { ...facts, ...known }).reason
 
-describe("the capability check", () => {
-  it("accepts a node whose answer is correct", () => {
+describe("the leader's check that a node can take part in encryption", () => {
+  it("accepts a node that has the expected identity, supports the formats, holds the DEKs and has a valid local epoch", () => {
     expect(reasonOf({})).toBeUndefined()
     expect(reasonOf({ epoch: 4, epochTakenBy: opening("a") })).toBeUndefined()
     expect(reasonOf({ epoch: 5, epochTakenBy: opening("b") })).toBeUndefined()
@@ -65,7 +65,7 @@ describe("the capability check", () => {
       { _tag: "WrongIdentity", difference: "cluster" }
     ],
     [
-      "that is another member",
+      "with another member id",
       { member: { clusterId: cluster("c"), id: MemberId.make(3) } },
       {},
       { _tag: "WrongIdentity", difference: "member" }
@@ -83,56 +83,61 @@ describe("the capability check", () => {
       { _tag: "WrongIdentity", difference: "incarnation" }
     ],
     [
-      "that knows no snapshot of version 2",
+      "that does not support snapshot header version 2",
       { formats: new Map([...Formats.own, [6, 1]]) },
       {},
       { _tag: "FormatTooOld", format: "snapshot header", needed: 2, understood: 1 }
     ],
     [
-      "that knows no format",
+      "that lists no supported data format",
       { formats: new Map() },
       {},
       { _tag: "FormatTooOld", format: "wrapped DEK", needed: 1, understood: 0 }
     ],
-    ["without encryption", { encryption: "off" }, {}, { _tag: "EncryptionOff" }],
+    ["that has encryption turned off", { encryption: "off" }, {}, { _tag: "EncryptionOff" }],
     ["without a KEK", { encryption: "withoutKek" }, {}, { _tag: "KekMissing" }],
-    ["that proves no key", { proofs: [] }, {}, { _tag: "KeyNotHeld", keyIds }],
+    ["that sends no proof of holding the DEKs", { proofs: [] }, {}, { _tag: "KeyNotHeld", keyIds }],
     [
-      "that proves one of two keys",
+      "that proves that it holds only one of two DEKs",
       { proofs: able.proofs.slice(0, 1) },
       {},
       { _tag: "KeyNotHeld", keyIds: [9] }
     ],
     [
-      "whose proof is wrong",
+      "whose proof of holding a DEK is wrong",
       {},
       { proven: new Set([KeyId.make(7)]) },
       { _tag: "ProofWrong", keyIds: [9] }
     ],
     [
-      "whose epoch is too large",
+      "whose local epoch exceeds 16 bits",
       { epoch: 0x10000 },
       {},
       { _tag: "LocalEpochOutOfRange", epoch: 65_536 }
     ],
     [
-      "whose epoch went back",
+      "whose local epoch is below its registered epoch",
       { epoch: 3 },
       {},
       { _tag: "EpochBelowRegistry", epoch: 3, registered: 4 }
     ],
     [
-      "whose epoch another opening registered",
+      "whose local epoch was registered by a different start of the node",
       { epoch: 4, epochTakenBy: opening("b") },
       {},
       { _tag: "EpochBelowRegistry", epoch: 4, registered: 4 }
     ],
-    ["that has no epoch left", { epoch: 0xffff }, {}, { _tag: "EpochExhausted", epoch: 65_535 }]
-  ])("refuses a node %s", (_, answer, known, reason) => {
+    [
+      "that has used up its local epochs",
+      { epoch: 0xffff },
+      {},
+      { _tag: "EpochExhausted", epoch: 65_535 }
+    ]
+  ])("refuses, with the matching reason, a node %s", (_, answer, known, reason) => {
     expect(reasonOf(answer, known)).toEqual(reason)
   })
 
-  it("accepts a node at the maximum local epoch if the node took that epoch since its latest start", () => {
+  it("accepts a node at the maximum local epoch if the node has already incremented its epoch since its latest start", () => {
     expect(reasonOf({ epoch: 0xffff, epochTakenBy: opening("b") })).toBeUndefined()
   })
 
@@ -143,7 +148,7 @@ describe("the capability check", () => {
     expect(Verdict.judge(newcomer, able, facts).reason).toMatchObject({ difference: "cluster" })
   })
 
-  it("names every node that cannot take part, and no other", () => {
+  it("lists an unreachable node as refused, with the reason, and does not list a node that passed", () => {
     const silent = Verdict.unreachable({ ...target, nodeName: NodeName.make("n3") }, "silent")
     const good = Verdict.judge(target, able, facts)
     expect(Verdict.refused([good, silent])).toEqual([
@@ -153,7 +158,7 @@ describe("the capability check", () => {
   })
 })
 
-it("a node advertises the version of the snapshot header that it writes", () => {
+it("the snapshot header version that a node advertises as supported is the version that it writes", () => {
   const written = SnapshotHeader.encode({ ceiling: LogIndex.make(2), cutover: LogIndex.make(1) })
   const { version } = Formats.formats.find(({ name }) => name === "snapshot header")!
   expect(written.subarray(0, 8).toString()).toBe(`SEALSNP${version}`)
