@@ -182,7 +182,7 @@ describe("a rewrite, which re-encrypts the state under the active data key,", ()
     expect(node.applier.resealing!.clearUntil).toBe(clearUntil)
   })
 
-  it("gives the same rows on every replica, and skips a damaged row, whose read still fails", () => {
+  it("gives the same rows on every replica, even if one replica has a damaged row that needs no rewrite", () => {
     const [one, other] = [replica(), replica()]
     for (const node of [one, other]) {
       for (let at = 0; at < 30; at++) node.put(`k${at}`, "v".repeat(at))
