@@ -14,7 +14,7 @@ describe("the quiescence barrier (SPEC §9, §12)", () => {
     expect(Barrier.letIn(closed, { source: "encryptionAdmin", term: t1 })).toBe(closed)
   })
 
-  it("is drained only when it is closed and no proposal of this term is in flight", () => {
+  it("is drained only when it is closed and no proposal is in flight", () => {
     const one = Barrier.letIn(Barrier.initial, user(t1))!
     expect(Barrier.isDrained(one)).toBe(false)
     const closed = Barrier.close(one)
