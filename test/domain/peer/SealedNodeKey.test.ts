@@ -11,7 +11,7 @@ const dekOf = (fill: number) =>
 const previous = () => NodeKey.ofSeed(new Uint8Array(32).fill(3))
 const wrapped = new Uint8Array(61).fill(9)
 
-it("the encrypted record of a node's TLS key yields the current and the previous key, and holds neither in plaintext", () => {
+it("a node's TLS key is derived from a DEK; its record returns the previous TLS key, and holds neither that key nor the DEK in plaintext", () => {
   const sealed = SealedNodeKey.seal(dekOf(1), wrapped, previous())
   const bytes = SealedNodeKey.encode(sealed)
   const read = Result.getOrThrow(SealedNodeKey.decode(bytes))
