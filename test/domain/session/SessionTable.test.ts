@@ -130,7 +130,7 @@ describe("client sessions (SPEC §7)", () => {
     expect([find(1), find(2), find(3)._tag]).toEqual([repeated("1"), repeated("2"), "New"])
   })
 
-  it("cannot be opened twice under one id, and refuse writes before they are opened and after they expire", () => {
+  it("cannot be opened under the id of an open session, and refuse writes before they are opened and after they expire", () => {
     const table = tableOn()
     expect(table.write(a, 1, text("one"))).toMatchObject(refused("SessionUnknown"))
     table.open(a)
