@@ -111,7 +111,7 @@ const events = Object.entries(samples).map(([_tag, fields]) => ({ _tag, ...field
 
 describe("an event in a node's diagnostic output", () => {
   it.each(events)(
-    "has a one-line message without digits, its tag, and only scalar fields with unreserved names: $_tag",
+    "names its tag, has only scalar fields whose names the log format does not use, and has a one-line message without digits: $_tag",
     (event) => {
       const { message } = lineOf(event)
       expect(message).toMatch(/^[a-z]/)
