@@ -130,8 +130,8 @@ describe("founding a cluster from a bootstrap list", () => {
       Effect.gen(function* () {
         const list = listOf(yield* keptPorts(2))
         const two = yield* start(2, bootstrapping(2, list))
-        // The founder is killed while it waits, and again after it founds the cluster but before it notifies a
-        // peer.
+        // The founder is killed while it waits, and again after it founds the cluster but before it notifies
+        // a peer.
         const founder = start(1, bootstrapping(1, list))
         yield* Effect.scoped(Effect.flatMap(founder, ({ stop }) => stop))
         const { founding } = yield* Effect.scoped(
@@ -144,16 +144,18 @@ describe("founding a cluster from a bootstrap list", () => {
       })
   )
 
-  live("refuses a wiped node whose name is still a member, and says how to rejoin", () =>
-    Effect.gen(function* () {
-      const list = listOf(yield* keptPorts(2))
-      yield* listening(list[0]!.address.port, () => ({ _tag: "Refused", reason: "nameTaken" }))
-      const two = yield* start(2, bootstrapping(2, list))
-      const refusal = yield* Effect.flip(two.admitted)
-      expect(refusal.message).toMatch(
-        /does not admit this node: .*member remove.*--join.*member add/
-      )
-    })
+  live(
+    "fails, and says how to rejoin, if a peer answers that the node's name already belongs to a member",
+    () =>
+      Effect.gen(function* () {
+        const list = listOf(yield* keptPorts(2))
+        yield* listening(list[0]!.address.port, () => ({ _tag: "Refused", reason: "nameTaken" }))
+        const two = yield* start(2, bootstrapping(2, list))
+        const refusal = yield* Effect.flip(two.admitted)
+        expect(refusal.message).toMatch(
+          /does not admit this node: .*member remove.*--join.*member add/
+        )
+      })
   )
 
   live("refuses a wiped founder instead of founding a second cluster", () =>
