@@ -183,17 +183,19 @@ describe("rotateDek", () => {
       }).pipe(Effect.provide(memoryNode({ disk: new MemoryDisk() })))
   )
 
-  it.effect("proposes nothing if the term has changed since the rotation was decided", () =>
-    Effect.gen(function* () {
-      yield* phase1
-      const before = yield* entriesOf
-      const coordinator = yield* Coordinator
-      const { term } = (yield* RaftEngine).status()
-      const other = (term + 1) as Term
-      const refusal = yield* Effect.flip(coordinator.administer(Buffer.of(5), { term: other }))
-      expect(refusal).toMatchObject({ _tag: "NotLeader" })
-      expect(yield* entriesOf).toEqual(before)
-    }).pipe(Effect.provide(memoryNode({ disk: new MemoryDisk() })))
+  it.effect(
+    "relies on the coordinator, which refuses an administrative command from another term with NotLeader",
+    () =>
+      Effect.gen(function* () {
+        yield* phase1
+        const before = yield* entriesOf
+        const coordinator = yield* Coordinator
+        const { term } = (yield* RaftEngine).status()
+        const other = (term + 1) as Term
+        const refusal = yield* Effect.flip(coordinator.administer(Buffer.of(5), { term: other }))
+        expect(refusal).toMatchObject({ _tag: "NotLeader" })
+        expect(yield* entriesOf).toEqual(before)
+      }).pipe(Effect.provide(memoryNode({ disk: new MemoryDisk() })))
   )
 
   it.effect("fails with RotationOutcomeUnknown, naming the key, if the log write fails", () => {

@@ -51,7 +51,7 @@ it.effect(
 )
 
 it.effect(
-  "if the KEK source returns a new KEK, a running node can use it for the next backup",
+  "if the KEK source returns a new KEK, a running node can unwrap DEKs with both the new KEK and the old KEK",
   () =>
     Effect.gen(function* () {
       let byte = 1
