@@ -318,25 +318,20 @@ describe("while a write to the log is pending (SPEC §9)", () => {
 })
 
 describe("the hard state that is written with entries (SPEC §8)", () => {
-  it.effect(
-    "includes the current commit index, although a new commit index alone causes no disk write",
-    () => {
-      const disk = new MemoryDisk()
-      return Effect.gen(function* () {
-        yield* ready
-        for (let at = 0; at < 3; at++) yield* put("a", `${at}`)
-        const writes = disk.journal.flatMap((record) =>
-          record.environment === "log" && record.changes.entries.length > 0 ? [record.changes] : []
-        )
-        const { entries, records } = writes.at(-1)!
-        const { record } = records.find(({ name }) => name === "hardState")!
-        const { commit } = Result.getOrThrow(HardStateRecord.decode(groupId, record))
-        expect(commit, "all before it were applied when it was proposed").toBe(
-          entries[0]!.index - 1
-        )
-      }).pipe(Effect.provide(memoryNode({ disk })))
-    }
-  )
+  it.effect("includes the current commit index when it is written with new entries", () => {
+    const disk = new MemoryDisk()
+    return Effect.gen(function* () {
+      yield* ready
+      for (let at = 0; at < 3; at++) yield* put("a", `${at}`)
+      const writes = disk.journal.flatMap((record) =>
+        record.environment === "log" && record.changes.entries.length > 0 ? [record.changes] : []
+      )
+      const { entries, records } = writes.at(-1)!
+      const { record } = records.find(({ name }) => name === "hardState")!
+      const { commit } = Result.getOrThrow(HardStateRecord.decode(groupId, record))
+      expect(commit, "all before it were applied when it was proposed").toBe(entries[0]!.index - 1)
+    }).pipe(Effect.provide(memoryNode({ disk })))
+  })
 })
 
 describe("the engine's queue of incoming calls (SPEC §9)", () => {
