@@ -204,7 +204,7 @@ describe("for a client that uses HTTP", () => {
     expect([status, body.message]).toEqual([400, expect.stringContaining("sealog http")])
   })
 
-  test("`GET /v1/health` needs no access token, and no permission to read any key", async ({
+  test("`GET /v1/health` needs no access token, and the empty key range that it reads lies within every client's prefix", async ({
     ask
   }) => {
     expect((await ask("GET /v1/health", undefined, noToken)).body).toEqual({ healthy: true })

@@ -174,7 +174,7 @@ describe("the web page", () => {
   )
 
   it.live(
-    "shows the running step of an encryption, and asks for action only if the encryption stops unfinished",
+    "shows the running step of an encryption and any urgent problem, and offers to resume the encryption only if it stops unfinished",
     () =>
       Effect.gen(function* () {
         const advice = "run: sealog encryption enable"
