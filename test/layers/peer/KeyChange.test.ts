@@ -88,7 +88,7 @@ for (const moment of ["before", "after"] as const) {
 }
 
 it.live(
-  "a member replaces its connection for forwarded requests as soon as it has a new node key",
+  "a member regards its connection for forwarded requests as outdated as soon as it has a new node key",
   () =>
     Effect.gen(function* () {
       const { connect, renew, wayTo } = yield* open
