@@ -17,7 +17,7 @@ describe("the `changes` stream of KvValues", () => {
       Effect.gen(function* () {
         const numbers = seededNumbers(seed)
         const writer = yield* counters
-        /** The states of each key, oldest first. A put writes a new number, and a delete writes `undefined`. */
+        /** The states of each key, oldest first. A put writes a new number, and a delete `undefined`. */
         const history = new Map(keys.map((key) => [key, [] as Array<number | undefined>]))
         let next = 0
         const write = Effect.suspend(() => {
