@@ -149,7 +149,7 @@ describe("on the system clock, a background job's step of 100 ms", () => {
     expect(restAfter({ rate: 160, waitMillis: 50 })).toBe(150)
   })
 
-  it("is followed by a pause of 100 ms if it only waited for a slow disk while clients are active", () => {
+  it("is followed by a pause of 100 ms if the job is urgent, and only waited for a slow disk while clients are active", () => {
     expect(restAfter({ rate: 10, waitMillis: 99 })).toBe(100)
     expect(restAfter({ rate: 160, waitMillis: 100 })).toBe(100)
   })
