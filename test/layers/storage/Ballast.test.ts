@@ -78,18 +78,20 @@ describe("the ballast file", () => {
       })
   )
 
-  it.live("never takes the free space below `freeBytesMin`", () =>
-    Effect.gen(function* () {
-      const directory = yield* temporaryDirectory
-      const freeBytes = freeBytesMin + 2 * mebibyte
-      const holds = (size: number) => size === 2 * mebibyte
-      const options = { directory, bytes: 8 * mebibyte, freeBytes, holds }
-      const { size } = yield* keeping(options)
-      expect(size).toBe(2 * mebibyte)
-      const refused = { ...options, freeBytes: freeBytesMin }
-      const again = yield* keeping({ ...refused, holds: () => true })
-      expect(again.size).toBe(2 * mebibyte)
-    })
+  it.live(
+    "is filled only in part if its full size would take the free space below `freeBytesMin`",
+    () =>
+      Effect.gen(function* () {
+        const directory = yield* temporaryDirectory
+        const freeBytes = freeBytesMin + 2 * mebibyte
+        const holds = (size: number) => size === 2 * mebibyte
+        const options = { directory, bytes: 8 * mebibyte, freeBytes, holds }
+        const { size } = yield* keeping(options)
+        expect(size).toBe(2 * mebibyte)
+        const refused = { ...options, freeBytes: freeBytesMin }
+        const again = yield* keeping({ ...refused, holds: () => true })
+        expect(again.size).toBe(2 * mebibyte)
+      })
   )
 
   it.live("is not created if its size is 0", () =>
