@@ -32,7 +32,7 @@ describe("a direct message, which carries puts and gets beside RPC on the same c
   })
 
   it.each([1, 2, 7, 4_096, 100_000])(
-    "stays in order with the RPC messages if the stream arrives in chunks of %i bytes",
+    "stays in order with the RPC messages if the stream arrives in %i-byte chunks",
     (size) => {
       // This RPC message holds zeros, and its first byte is that of a direct message.
       const rpc = Buffer.of(3, 1, 0, 0)

@@ -144,7 +144,7 @@ describe("a damage-tolerant range read of a sealed file", () => {
   })
 
   it.each([1, 7])(
-    "reports the keys under a damaged name tree node as lost, even if cached, and returns the rest, %i rows at a time",
+    "reports the keys under a damaged name tree node as lost, even if cached, and returns the rest (rows per read: %i)",
     (limit) => {
       const { disk, reader } = filled()
       for (const node of disk.range("names", {})) {

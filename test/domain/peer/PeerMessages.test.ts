@@ -104,7 +104,7 @@ const decode = (bytes: Uint8Array) => PeerMessages.decode(ends, bytes)
 
 describe("the codec of Raft messages between peers", () => {
   it.each(samples.map(([message, digits]) => ({ name: message._tag, message, digits })))(
-    "encodes a message to the expected bytes, and decodes it back: $name",
+    "encodes a message to the expected bytes, and decodes it back: $name (case %#)",
     ({ digits, message }) => {
       const golden = framed(hex(digits))
       expect(PeerMessages.encode([message])).toEqual(golden)

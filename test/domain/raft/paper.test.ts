@@ -118,7 +118,7 @@ describe("§3.4 leader election", () => {
     [5, "nn__", "Candidate"]
   ]
   it.each(elections)(
-    "with %i voters and the votes '%s' (y grants, n refuses, _ is silent), the candidate's role is %s",
+    "in a cluster of %i with the other voters' votes '%s' (y grants, n refuses, _ is silent), the candidate's role is %s",
     (count, answers, role) => {
       const node = campaigning({ voters: voters(count) })
       for (const [position, answer] of [...answers].entries()) {
@@ -326,7 +326,7 @@ describe("§10.2.1 writing to the leader's disk in parallel", () => {
 })
 
 describe("§3.3 a whole cluster", () => {
-  it.each([1, 3, 5])("%i servers elect a leader and replicate through it", (count) => {
+  it.each([1, 3, 5])("of size %i elects a leader and replicates through it", (count) => {
     const nodes = cluster(count)
     nodes[0]!.raft.campaign()
     settle(nodes)

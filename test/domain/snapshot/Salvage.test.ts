@@ -38,7 +38,7 @@ function salvage(layout: string, { hasSealedNames = false, limit = 9 } = {}): st
 }
 
 it.each([1, 2, 9])(
-  "salvaging a damaged table returns the intact rows and reports each lost key or range once, reading %i rows at a time",
+  "salvaging a damaged table returns the intact rows and reports each lost key or range once (rows per read: %i)",
   (limit) => {
     expect(salvage("a! b c! d! e f!", { limit })).toBe("(a) (c) (d) (f) b e")
     expect(salvage("a? b c? d e~", { limit })).toBe("(-b) (b-d) (d-) b d")

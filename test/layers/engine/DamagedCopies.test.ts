@@ -166,7 +166,7 @@ describe.each([11, 12])(
     )
 
     it.effect.each([-1, 0])(
-      "re-encrypting all values skips a row that is damaged at byte %i, and is reported as RewriteIncomplete",
+      "re-encrypting all values skips a row that is damaged at byte %i (-1 is the last), and is reported as RewriteIncomplete",
       (offset) =>
         Effect.gen(function* () {
           const fronted = yield* encrypted(level)

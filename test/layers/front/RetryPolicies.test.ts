@@ -149,7 +149,7 @@ describe("a node's retry policy for requests", () => {
   ]
 
   it.effect.each(openFirst)(
-    "reports the first attempt's unknown outcome even if the retries are refused (policy $kind, first $open._tag, then $refusal._tag)",
+    "reports the first attempt's unknown outcome even if the retries are refused (case %#: policy $kind, first $open._tag, then $refusal._tag)",
     ({ kind, open, refusal }) =>
       Effect.gen(function* () {
         const patience = yield* RetryPolicies.make

@@ -30,7 +30,7 @@ describe("for the access tokens of the HTTP gateway", () => {
     [`a ${one}\nb short`, "line 2: a token must have at least 22 characters"],
     [`a ${one}\na ${other}`, "line 2: the name a is already in use"],
     [`a ${one} write`, "line 1: only `read` may follow a token"]
-  ])("parsing refuses an invalid token file with the reason: %j", (text, reason) => {
+  ])("parsing refuses the invalid token file %j with the reason %j", (text, reason) => {
     expect(parsed(text)).toBe(reason)
   })
 

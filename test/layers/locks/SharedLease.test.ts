@@ -101,7 +101,7 @@ it.effect(
 )
 
 it.effect.each([-1, 0, 1])(
-  "a caller gets a valid lease if it arrives %i ms after the program starts to revoke its idle shared lease",
+  "a caller gets a valid lease if it arrives just as the program starts to revoke its idle shared lease (offset: %i ms)",
   (millis) =>
     Effect.gen(function* () {
       const revoked = new Set<string>()

@@ -59,7 +59,7 @@ it.effect.each([
   [undefined, 3],
   [true, 0]
 ] as const)(
-  "if the first of three founders has `beginSealed` %s, %i founders warn that they write plaintext",
+  "if the first of three founders sets `beginSealed` to %s, %i founders warn that they write plaintext",
   ([beginSealed, count]) =>
     Effect.gen(function* () {
       const cluster = new MemoryCluster(["n1", "n2", "n3"])

@@ -71,7 +71,7 @@ it.effect.each([
   [12, highest + 1, "RevisionOutOfRange"],
   [12, 0.5, "RevisionOutOfRange"]
 ] as const)(
-  "raiseRevision fails and changes nothing if the format level is too low or the revision is invalid; format level: %j",
+  "raiseRevision fails and changes nothing if the format level is too low or the revision is invalid (level %j, revision %j, error %s)",
   ([level, atLeast, tag]) =>
     Effect.gen(function* () {
       const { at, cluster, leader } = yield* elected({ level })

@@ -70,7 +70,7 @@ it.effect.each([
   [100, {}, 0.1],
   [5_000, { factorMax: 1 }, 0.5]
 ] as const)(
-  "a background job gets less of the time as client requests increase, for short and long steps ([requests per second, options, expected share]: %j)",
+  "a background job gets less of the time as client requests increase, for short and long steps (%j requests per second, options %j, expected share %j)",
   ([rate, options, share]) =>
     Effect.gen(function* () {
       for (const stepMillis of [20, 100]) {

@@ -118,7 +118,7 @@ const calls: Record<string, Call> = {
 }
 
 it.live.each(Object.entries(calls))(
-  "if %s gets file content instead of a path, neither its error nor the cause shows that content",
+  "if file content is passed instead of a path for %s, neither the error nor its cause shows that content",
   ([, call]) =>
     Effect.gen(function* () {
       for (const content of [text, `${text}\0`, text.repeat(500), Buffer.from(text)]) {

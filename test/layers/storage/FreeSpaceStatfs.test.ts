@@ -43,7 +43,7 @@ describe("the measured free space of a disk", () => {
     ["ENOENT", 4096],
     ["EIO", 0]
   ])(
-    "after a reading of 4096 bytes and then a statfs failure with %s is %d bytes",
+    "is, if statfs first reports 4096 bytes and then fails with %s, taken to be %d bytes",
     (code, bytes) => {
       const readings = [{ bavail: 1, bsize: 4096, frsize: 4096 }]
       const statfs = () => {

@@ -185,7 +185,7 @@ describe("a node that truncates a replaced data file to erase its content", () =
       ["stat", "could not be emptied .*ESTALE"],
       ["truncate", "could not be emptied .*ESTALE"]
     ] as const)(
-      `only logs a warning if a system call on the file in ${folder} fails ([call, warning]: %j)`,
+      `only logs a warning if the system call %s fails on the file in the folder ${folder}`,
       ([call, warning]) =>
         Effect.map(replaceWithout(call), (result) =>
           expect(result).toEqual([fileBytes, [expect.stringMatching(`${folder}.* ${warning}`)]])
@@ -193,7 +193,7 @@ describe("a node that truncates a replaced data file to erase its content", () =
     )
 
     it.live.each(["sync", "close"] as const)(
-      `still empties the file in ${folder}, without a warning, if the system call %s fails`,
+      `still empties the file in the folder ${folder}, without a warning, if the system call %s fails`,
       (call) => Effect.map(replaceWithout(call), (result) => expect(result).toEqual([0, []]))
     )
   }

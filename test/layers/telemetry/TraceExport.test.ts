@@ -70,12 +70,10 @@ it.live.each([
   ["OTEL_SDK_DISABLED", "TRUE"],
   ["OTEL_TRACES_EXPORTER", "none"],
   ["OTEL_TRACES_SAMPLER", "always_off"]
-] as const)(
-  "no trace is exported if the environment variable %s turns the export off",
-  ([name, value]) =>
-    Effect.map(exportSpan({ [name]: value }), (result) => {
-      expect(result).toEqual({ request: undefined, warnings: [] })
-    })
+] as const)("no trace is exported if the environment variable %s is set to %j", ([name, value]) =>
+  Effect.map(exportSpan({ [name]: value }), (result) => {
+    expect(result).toEqual({ request: undefined, warnings: [] })
+  })
 )
 
 it.live.each([
@@ -88,7 +86,7 @@ it.live.each([
   ["OTEL_TRACES_SAMPLER", "xray"],
   ["OTEL_BSP_SCHEDULE_DELAY", "0"]
 ] as const)(
-  "an invalid value in the environment variable %s turns the trace export off, with a warning that omits the value",
+  "an invalid value in the environment variable %s turns the trace export off, with a warning that omits the value (case %#)",
   ([name, value]) =>
     Effect.map(exportSpan({ [name]: value }), (result) => {
       expect(result).toEqual({ request: undefined, warnings: [expect.stringContaining(name)] })
@@ -108,7 +106,7 @@ it.effect.each([
   ["http://collector.invalid/secret?key=secret", denies, "status 401"],
   ["http://collector.invalid/secret?key=secret", isDown, "ECONNREFUSED"]
 ] as const)(
-  "a failed trace export logs its reason, but no credential and no stack trace: %j",
+  "a failed trace export logs its reason, but no credential and no stack trace (case %#, URL %j)",
   ([url, fetch, reason]) =>
     Effect.gen(function* () {
       const lines: Array<string> = []

@@ -164,7 +164,7 @@ describe("a client history that is exported for Jepsen's Elle checker", () => {
 })
 
 it.each([Porcupine, Elle])(
-  "exporting a client history throws on a value with a quote, a backslash, a newline or a non-ASCII character",
+  "exporting a client history throws on a value with a quote, a backslash, a newline or a non-ASCII character (format %#: 0 is Porcupine, 1 is Elle)",
   ({ text }) => {
     for (const value of ['"', "\\", "\n", "é"]) {
       expect(() => text([call(0, 1, put("a", value))])).toThrow(/cannot export/)
