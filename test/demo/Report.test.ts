@@ -74,7 +74,7 @@ describe("the check of the report of `npm run demo`", () => {
     assert.deepStrictEqual(Report.shortcomings(validReport), [])
   })
 
-  it.each(deviations)("finds one problem in a report with the wrong value %o", (deviation) => {
+  it.each(deviations)("finds one problem in a report with the wrong value %j", (deviation) => {
     assert.lengthOf(Report.shortcomings({ ...validReport, ...deviation }), 1)
   })
 })
