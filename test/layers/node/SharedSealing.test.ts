@@ -119,7 +119,7 @@ describe("the snapshots of an encrypted log in a database", () => {
   })
 
   scenario(
-    "keep the plaintext format without the option `sealing`, below level 11",
+    "keep the older format, which does not encrypt key names, if the level is below 11 and the option `sealing` is not set",
     function* (database) {
       yield* database.fillAtLevel10
       assert.strictEqual(Buffer.concat(database.pieces).toString("latin1", 0, 8), "SEALSNP2")
