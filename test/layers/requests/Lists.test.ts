@@ -8,7 +8,7 @@ import * as KvLists from "../../contracts/KvLists.ts"
 import { kek } from "../../support/MemoryNode.ts"
 import { temporaryDirectory } from "../../support/ProcessSealog.ts"
 
-it.live.each(["bare rows", "checksums", "sealed names"])(
+it.live.each(["no checksums", "checksums", "sealed names"])(
   "paged range reads return the stored keys in ascending and descending order from an LMDB file in the format: %s",
   (format) =>
     Effect.gen(function* () {
