@@ -87,30 +87,28 @@ describe("a response of 4 MiB that takes 80 s over a slow link", () => {
     { outcome: "is cut off", when: "others wait for the node's memory", busyConnections: 9 },
     { outcome: "is cut off", when: "its client stops reading", piecesRead: 8 },
     { outcome: "is cut off", when: "its client has no access", caller: stranger }
-  ])(
-    "is cut off only if its client stalls or lacks access, or the node needs the memory: it $outcome if $when",
-    ({ busyConnections = 0, caller = operator, outcome, piecesRead = 16 }) =>
-      Effect.gen(function* () {
-        const context = yield* Layer.build(services)
-        const { accept, identified } = Context.get(context, ClientConnections.ClientConnections)
-        const { reads } = Context.get(context, ResponseBudget.NodeBudgets)
-        for (const busy of Array.from({ length: busyConnections }, () => new ConnectionBudget())) {
-          for (const bytes of [8 * mebibyte, 1]) reads.take(busy, { bytes, granted: () => {} })
-        }
-        const unread: Array<() => void> = []
-        const link = new Writable({ write: (_piece, _encoding, read) => void unread.push(read) })
-        const socket = Object.assign(link, {
-          bytesRead: 0,
-          destroySoon: link.destroy
-        }) as never as NetSocket
-        const response = yield* accept(socket, "client", (writes) =>
-          identified(socket, caller, writes(socket).write(new Uint8Array(4 * mebibyte)))
-        ).pipe(Effect.match({ onSuccess: () => "arrives", onFailure: () => "is cut off" }), start)
-        for (let piece = 0; piece < 16; piece++) {
-          yield* TestClock.adjust(5_000)
-          if (piece < piecesRead) unread.shift()?.()
-        }
-        expect(yield* Fiber.join(response)).toBe(outcome)
-      })
+  ])("$outcome if $when", ({ busyConnections = 0, caller = operator, outcome, piecesRead = 16 }) =>
+    Effect.gen(function* () {
+      const context = yield* Layer.build(services)
+      const { accept, identified } = Context.get(context, ClientConnections.ClientConnections)
+      const { reads } = Context.get(context, ResponseBudget.NodeBudgets)
+      for (const busy of Array.from({ length: busyConnections }, () => new ConnectionBudget())) {
+        for (const bytes of [8 * mebibyte, 1]) reads.take(busy, { bytes, granted: () => {} })
+      }
+      const unread: Array<() => void> = []
+      const link = new Writable({ write: (_piece, _encoding, read) => void unread.push(read) })
+      const socket = Object.assign(link, {
+        bytesRead: 0,
+        destroySoon: link.destroy
+      }) as never as NetSocket
+      const response = yield* accept(socket, "client", (writes) =>
+        identified(socket, caller, writes(socket).write(new Uint8Array(4 * mebibyte)))
+      ).pipe(Effect.match({ onSuccess: () => "arrives", onFailure: () => "is cut off" }), start)
+      for (let piece = 0; piece < 16; piece++) {
+        yield* TestClock.adjust(5_000)
+        if (piece < piecesRead) unread.shift()?.()
+      }
+      expect(yield* Fiber.join(response)).toBe(outcome)
+    })
   )
 })
