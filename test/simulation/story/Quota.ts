@@ -3,7 +3,8 @@ import * as Effect from "effect/Effect"
 import * as Kv from "../../../src/layers/program/Kv.ts"
 import type { World } from "../World.ts"
 
-export const bytesMax = 48_000
+/** The encryption reserves 48 KiB even for an empty store, so a smaller quota would refuse it in every run. */
+export const bytesMax = 96_000
 const value = "-".repeat(bytesMax / 3)
 /** The put that crosses the quota is accepted, so the fourth put must be refused. */
 export const keys: ReadonlyArray<string> = ["fill0", "fill1", "fill2", "fill3"]

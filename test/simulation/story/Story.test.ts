@@ -21,6 +21,13 @@ it("simulated clusters of one, three and five nodes keep every invariant, with a
   )
 })
 
+it("a simulated cluster with a quota can be encrypted, and also fills its store", async () => {
+  const seed = 195
+  const { on, program } = Plan.of({ seed, schedule: 0 }, {})
+  expect([on, program.founding?.isSealed]).toEqual([new Set(["expiry", "quota"]), false])
+  expect(await thread.reachedBy(seed)).toEqual(expect.arrayContaining(["cutover", "full store"]))
+})
+
 it("the simulator reports an administrative procedure that completed in none of its runs, but only after 200 seeds or more", () => {
   const reached = new Map([["purge", 1]])
   expect(missingOf({ seeds: 200, parts: ["purge"] }, reached)).toEqual(["compact"])
