@@ -10,7 +10,7 @@ const commit = "0986e36b"
 const program = await ReleasedPrograms.commandOf(commit)
 
 it.live(
-  `\`check\` finds no problem in a cluster in which one member runs release ${commit}`,
+  `\`check\` reports a member of release ${commit} as an earlier release, and as clean once it is upgraded`,
   (context) =>
     Effect.gen(function* () {
       if (program === undefined)

@@ -134,7 +134,7 @@ describe("a snapshot file that release e7b9fa7 saved", () => {
 
 describe(`a data directory written by release ${commit}`, () => {
   it.live(
-    "can still be opened by that release after the current release scrubs it, but not after `upgrade finish`",
+    "still opens in that release after a scrub, but not once `upgrade finish` and another scrub have encrypted its key names",
     (context) =>
       Effect.gen(function* () {
         if (program === undefined) return context.skip(missing)

@@ -4,7 +4,7 @@ import { Redial } from "../../../src/domain/peer/Redial.ts"
 const failed = { isWelcomed: false, lastedMillis: 1 }
 const closed = { isWelcomed: true, lastedMillis: 1 }
 
-it("the delay before reconnecting to a peer doubles after each failure, and resets after a working connection", () => {
+it("the delay before reconnecting to a peer doubles after each failure, and resets when the peer first accepts a connection", () => {
   const redial = new Redial({ min: 50, max: 300 })
   const pauses = [failed, failed, failed, failed, closed, failed].map((session) =>
     redial.pauseAfter(session)

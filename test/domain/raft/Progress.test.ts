@@ -14,7 +14,7 @@ const progressAt = (
 ) => new Progress({ match: index(match), next: index(next), isRecentlyActive: true, limits })
 
 describe("a leader that probes for the point where a follower's log matches", () => {
-  it("sends one append with entries, and then pauses until the follower responds", () => {
+  it("sends one append with entries, and then pauses until it is resumed", () => {
     const progress = progressAt(0, 5)
     expect(progress.isPaused).toBe(false)
     progress.appendSent({ count: 0, bytes: 0 })

@@ -310,7 +310,7 @@ describe("a rebuild of a damaged member's state from another member (the donor)"
   )
 
   it.effect(
-    "keeps a copy of the old state if the donor has not yet applied the entry that failed on this member",
+    "keeps a copy of the old state if this member is marked as unable to apply an entry that the donor has not applied yet",
     () =>
       Effect.gen(function* () {
         const { cluster, markOf, one, reopen } = yield* setUp

@@ -56,7 +56,7 @@ it.effect(
 )
 
 it.effect(
-  "if the write to join a lock's queue times out, the program keeps its other locks, and removes the key if it is written later",
+  "if the write to join a lock's queue times out, the program removes the key once it is written, and keeps its other locks until 64 more writes time out",
   () =>
     Effect.gen(function* () {
       const timedOut = Effect.fail(new ProposalTimedOut({ timeoutMillis: 1 }))
