@@ -133,8 +133,14 @@ describe.each([1, 2, 3, 4])("with a damaged row in a state file of format versio
       { _tag: "Put", key, value: key },
       { _tag: "Delete", key }
     ] as const) {
-      const { run } = damaged(format, places.body)
-      expect([run(command), run({ _tag: "Get", key })]).toEqual([undefined, undefined])
+      const get = { _tag: "Get", key } as const
+      const { applier, run } = damaged(format, places.body)
+      expect([run(command), run(get)]).toEqual([undefined, undefined])
+      const undamaged = member(format)
+      undamaged.put()
+      undamaged.run(command)
+      const request = KvCommand.encode(get)
+      expect(applier.read(request)).toEqual(undamaged.applier.read(request))
     }
   })
 

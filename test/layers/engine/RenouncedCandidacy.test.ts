@@ -95,7 +95,14 @@ describe("a member whose local epochs were restored from an old copy", () => {
         cluster.network.fate = () => [0]
         yield* until(() => reasonOf(cluster, copied) !== undefined)
         expect(reasonOf(cluster, copied)).toBe("LocalEpochRollback")
-        expect(cluster.engine(copied).status().role).toBe("Follower")
+        const votes: Array<string> = []
+        // Without a leader, a member that may still campaign soon becomes a candidate.
+        cluster.network.fate = (message) => {
+          if (message.from === id && /Vote/.test(message._tag)) votes.push(message._tag)
+          return message.to === id ? [] : [0]
+        }
+        yield* inTime(Effect.sleep("10 seconds"))
+        expect([cluster.engine(copied).status().role, votes]).toEqual(["Follower", []])
       })
   )
 })

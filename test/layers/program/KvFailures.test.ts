@@ -50,6 +50,7 @@ describe("the exported error schemas, such as KvWriteFailure,", () => {
           Effect.catchTag(Kv.put("", "a"), "SchemaError", Effect.die)
         )
         expect(throughJson(refusal)).toBeInstanceOf(KeyEmpty)
+        expect(Failure.isOpen(throughJson(refusal))).toBe(false)
         expect(Failure.isOpen(throughJson(new ProposalTimedOut({ timeoutMillis: 1 })))).toBe(true)
       }).pipe(Effect.provide(quietNode()))
   )

@@ -4,8 +4,11 @@
  */
 import { describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
+import * as Result from "effect/Result"
 import { costBytes } from "../../../src/domain/engine/SpaceBudget.ts"
 import * as Limits from "../../../src/domain/Limits.ts"
+import * as Payload from "../../../src/domain/log/Payload.ts"
+import * as ProposalEnvelope from "../../../src/domain/log/ProposalEnvelope.ts"
 import { SessionId } from "../../../src/domain/log/Request.ts"
 import * as NodeConfigLive from "../../../src/layers/node/NodeConfigLive.ts"
 import { MemoryDisk } from "../../../src/layers/storage/MemoryDisk.ts"
@@ -51,9 +54,12 @@ describe("for transactions that read large values, the leader", () => {
         )
         expect(done.every(({ results }) => results[1]?._tag === "Found")).toBe(true)
         const perBatch = Math.floor(Limits.batchAnswerBytesMax / (3 * Limits.valueBytesMax))
-        const batches = (yield* entriesOf).length - before
-        // The first batch is cut as soon as it has one request.
-        expect(batches).toBeGreaterThanOrEqual(Math.ceil(count / perBatch))
+        const sizes = (yield* entriesOf).slice(before).map(({ data }) => {
+          const payload = Result.getOrThrow(Payload.decode(ProposalEnvelope.bodyOf(data)!))
+          return payload._tag === "Requests" ? payload.requests.length : 0
+        })
+        expect(sizes.reduce((sum, size) => sum + size)).toBe(count)
+        expect(Math.max(...sizes)).toBeLessThanOrEqual(perBatch)
       }).pipe(Effect.provide(memoryNode({ disk: new MemoryDisk() })))
   )
 
