@@ -109,10 +109,11 @@ const listSentences = {
   portZero: "other nodes cannot connect to an address without a port; specify the port",
   nameTwice: "each node needs a unique name; fix the list",
   addressTwice: "each node needs a unique address; fix the list",
-  ownNameMissing: "this node is not in the list; add it to the list on every node, or fix --name"
+  ownNameMissing:
+    "this node is not in the list; add it to the list on every node, or fix this node's name"
 } as const
 
-/** The --bootstrap list is invalid, so no cluster can be created from it. */
+/** The bootstrap list is invalid, so no cluster can be created from it. */
 export class BootstrapListRefused extends ReadableError.WithSchema<BootstrapListRefused>()(
   "BootstrapListRefused",
   {
@@ -124,7 +125,7 @@ export class BootstrapListRefused extends ReadableError.WithSchema<BootstrapList
   }
 ) {
   override get message() {
-    return `--bootstrap cannot be used (${this.subject}): ${listSentences[this.reason]}`
+    return `the bootstrap list cannot be used (${this.subject}): ${listSentences[this.reason]}`
   }
 }
 

@@ -209,6 +209,7 @@ describe("founding a cluster from a bootstrap list", () => {
       const list = BootstrapList.parse("n1=127.0.0.1:1,n2=127.0.0.1:1")!
       const refusal = yield* Effect.flip(start(1, bootstrapping(1, list)))
       expect(refusal).toMatchObject({ _tag: "BootstrapListRefused", reason: "addressTwice" })
+      expect(refusal.message, "a program has no flags").not.toContain("--")
     })
   )
 })
