@@ -235,32 +235,34 @@ describe("an upgraded leader of two voters", () => {
 })
 
 describe("sealog upgrade finish", () => {
-  it.live("changes nothing in a new cluster, which already has the newest format level", () =>
-    Effect.gen(function* () {
-      const { endpoints, names, ...cluster } = yield* ProcessCluster.start()
-      yield* cluster.leader
-      const writers = yield* SessionWriters.start([endpoints, endpoints.toReversed()])
-      yield* writers.more(5, "the beginning")
-      const at = ["--endpoint", cluster.placeOf(names[2]!).listen]
-      const finished = yield* finishUpgrade("--json", ...at)
-      assert.deepStrictEqual(Process.json(finished), {
-        level: Level.newest,
-        wasAlreadyActive: true
+  it.live(
+    "reports that a new cluster already has the newest format level, and the cluster then survives kills and admits a member",
+    () =>
+      Effect.gen(function* () {
+        const { endpoints, names, ...cluster } = yield* ProcessCluster.start()
+        yield* cluster.leader
+        const writers = yield* SessionWriters.start([endpoints, endpoints.toReversed()])
+        yield* writers.more(5, "the beginning")
+        const at = ["--endpoint", cluster.placeOf(names[2]!).listen]
+        const finished = yield* finishUpgrade("--json", ...at)
+        assert.deepStrictEqual(Process.json(finished), {
+          level: Level.newest,
+          wasAlreadyActive: true
+        })
+        for (const name of names) {
+          yield* cluster.end(name, "SIGKILL")
+          yield* writers.more(5, `SIGKILL of ${name}`)
+          yield* cluster.restart(name)
+        }
+        const client = yield* RpcClientSocket.connect(endpoints)
+        const joining = yield* cluster.join(cluster.newcomer)
+        yield* joining.said(/received the request to join; to approve/)
+        const { nodeName, peer } = cluster.newcomer
+        const added = yield* Process.sealog("member", "add", `${nodeName}=${peer}`, ...at)
+        assert.strictEqual(added.code, 0, added.stderr)
+        yield* writers.wroteOnce(client)
+        assert.strictEqual((yield* client.status).level, Level.newest)
       })
-      for (const name of names) {
-        yield* cluster.end(name, "SIGKILL")
-        yield* writers.more(5, `SIGKILL of ${name}`)
-        yield* cluster.restart(name)
-      }
-      const client = yield* RpcClientSocket.connect(endpoints)
-      const joining = yield* cluster.join(cluster.newcomer)
-      yield* joining.said(/received the request to join; to approve/)
-      const { nodeName, peer } = cluster.newcomer
-      const added = yield* Process.sealog("member", "add", `${nodeName}=${peer}`, ...at)
-      assert.strictEqual(added.code, 0, added.stderr)
-      yield* writers.wroteOnce(client)
-      assert.strictEqual((yield* client.status).level, Level.newest)
-    })
   )
 })
 

@@ -76,12 +76,15 @@ describe("one direction of a connection through the fault-injecting proxy", () =
   it.each([
     ["the end of the stream", end],
     ["the connect", { _tag: "Open" } as const]
-  ])("resets the connection after it has dropped a connection event: %s", (_name, content) => {
-    const flow = new Flow()
-    flow.push(content, at(0))
-    expect(drain(flow, drop, 0)).toEqual([])
-    expect(drain(flow, pass, 0)).toEqual(["reset"])
-  })
+  ])(
+    "resets the connection once traffic passes again, if the proxy dropped %s",
+    (_name, content) => {
+      const flow = new Flow()
+      flow.push(content, at(0))
+      expect(drain(flow, drop, 0)).toEqual([])
+      expect(drain(flow, pass, 0)).toEqual(["reset"])
+    }
+  )
 
   it("keeps working after a fault that drops traffic, if nothing was sent during the fault", () => {
     const flow = new Flow()

@@ -67,7 +67,7 @@ const thiefOf = Effect.fnUntraced(function* (place: Place) {
 })
 
 it.live(
-  "a returning member does not accept as its leader a node that joined and was removed while it was down",
+  "a member that was down while a node joined and was removed refuses that node's connection",
   () =>
     Effect.gen(function* () {
       const all = yield* ProcessCluster.places(4)

@@ -118,7 +118,7 @@ describe("a lease whose remaining time was recorded in the log", () => {
   })
 
   it.effect(
-    "lasts its full TTL, even under the next leader, if its `grant` call timed out and was retried",
+    "lasts its full TTL from a renewal, even under the next leader, if its `grant` call timed out and was retried",
     () =>
       Effect.gen(function* () {
         const { cluster, leader } = yield* founded

@@ -154,7 +154,7 @@ describe("on the system clock, a background job's step of 100 ms", () => {
     expect(restAfter({ rate: 160, waitMillis: 100 })).toBe(100)
   })
 
-  it("is followed by no pause if no client is active", () => {
+  it("is followed by no pause if no client is active and the step mostly waited", () => {
     expect(restAfter({ rate: 0, waitMillis: 99 })).toBe(0)
   })
 
