@@ -15,7 +15,9 @@ describe("PrintableText", () => {
 
   it("escapes a line of JSON so that it still parses to the same value", () => {
     const value = { [`k${rightToLeft}`]: `${escape} ${escapeInOneByte} \n "quoted"` }
-    expect(JSON.parse(PrintableText.lines(JSON.stringify(value)))).toEqual(value)
+    const line = PrintableText.lines(JSON.stringify(value))
+    expect(line).toMatch(/^[ -~]+$/)
+    expect(JSON.parse(line)).toEqual(value)
   })
 
   it("puts a text in quotes only if it contains a control character that must be escaped", () => {

@@ -163,6 +163,9 @@ describe("the software bill of materials (SBOM)", () => {
   it("lists every package that is bundled into the `sealog` command, with its version and digest", () => {
     const licensed = textOf(sealog, "dist/command/LICENSES").match(/^\S+ \d\S+(?= \(.+\)$)/gm)
     expect(delivered("bundled").map(({ name, version }) => `${name} ${version}`)).toEqual(licensed)
+    const digest = { alg: "SHA-512", content: expect.stringMatching(/^[0-9a-f]{128}$/) }
+    for (const component of delivered("bundled"))
+      expect(component).toMatchObject({ hashes: [digest] })
     // No manifest of Sealog names the last two: they come into the bundle through Effect.
     expect(namesOf(delivered("bundled"))).toEqual(
       expect.arrayContaining([...peers, "@effect/platform-node-shared", "ws"])

@@ -43,9 +43,11 @@ it.live.each([
 ])(
   "a command line that asks for help, the version or completions prints them and exits with 0: `%s`",
   (line) =>
-    Effect.map(run(line), (ended) =>
-      expect(ended).toMatchObject({ code: 0, stdout: expect.stringContaining("sealog") })
-    )
+    Effect.map(run(line), ({ code, stdout }) => {
+      expect(code).toBe(0)
+      if (line.includes("--completions")) expect(stdout).toContain("complete -c sealog")
+      else expect(stdout).toMatch(/-v\b|--version/.test(line) ? /^sealog v?\d\S+\n$/ : /^USAGE$/m)
+    })
 )
 
 it.live.each([

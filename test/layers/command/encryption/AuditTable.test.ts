@@ -126,6 +126,10 @@ describe("the report of `sealog encryption audit`", () => {
         expect(isClean(cluster)).toBe(false)
         expect(told(cluster)).toMatch(/^n1: the (log|state) file might hold old plaintext: \w+/m)
       }
+      const textOf = (logMayKeep: typeof reason) => told(clusterOf(member("n1", { logMayKeep })))
+      expect(FileHistory.reasons.filter((each) => textOf(each) === textOf(reason))).toEqual([
+        reason
+      ])
     }
   )
 })
