@@ -3,7 +3,7 @@ import * as Effect from "effect/Effect"
 import * as Kv from "../../../src/layers/program/Kv.ts"
 import type { World } from "../World.ts"
 
-/** The encryption reserves 48 KiB even for an empty store, so a smaller quota would refuse it in every run. */
+/** The encryption reserves 48 KiB even for an empty store, so a smaller quota would always refuse it. */
 export const bytesMax = 96_000
 const value = "-".repeat(bytesMax / 3)
 /** The put that crosses the quota is accepted, so the fourth put must be refused. */
