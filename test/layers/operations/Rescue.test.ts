@@ -129,31 +129,35 @@ it.live(
     })
 )
 
+const childCountOf = Effect.fnUntraced(function* (directory: string) {
+  const line = ["recover", "--skip-damaged", "--data-dir", directory, "--into", `${directory}-new`]
+  const recovery = yield* NodeProcess.start([...line, "--kek-file", join(folder, "kek")], {
+    environment: { NODE_DEBUG: "child_process" }
+  })
+  return (yield* recovery.end).stderr.match(/^CHILD_PROCESS \d+: spawn/gm)!.length
+})
+
+// Rows have random ids, so the layout and the number of processes differ between prepared files.
 it.live(
-  "`recover` reads a truncated state file with fewer child processes than one per LMDB leaf page",
+  "`recover` needs no more child processes for a truncated state file than for the same file with zeroed pages",
   () =>
     Effect.gen(function* () {
-      const { directory, state } = yield* setUp(true)
-      const leaves = pagesInUse(fs.readFileSync(state), 8192).filter(
-        ({ what }) => what === "leaf of kv"
+      const [truncated, zeroed] = [yield* setUp(true), yield* setUp(true)]
+      const file = fs.readFileSync(zeroed.state)
+      const highestOf = (pattern: RegExp) =>
+        pagesInUse(file, 8192)
+          .flatMap(({ number, what }) => (pattern.test(what) ? number : []))
+          .toSorted((a, b) => b - a)
+      // Only a readable `meta` shows that the rows have checksums.
+      const keptCount = Math.max(
+        highestOf(/^leaf of kv$/)[3]!,
+        highestOf(/of (meta|the list of tables)$/)[0]! + 1
       )
-      fs.truncateSync(
-        state,
-        8192 * leaves.map(({ number }) => number).toSorted((a, b) => b - a)[3]!
+      fs.truncateSync(truncated.state, 8192 * keptCount)
+      fs.writeFileSync(zeroed.state, file.fill(0, 8192 * keptCount))
+      expect(yield* childCountOf(truncated.directory)).toBeLessThanOrEqual(
+        yield* childCountOf(zeroed.directory)
       )
-      const line = [
-        "recover",
-        "--skip-damaged",
-        "--data-dir",
-        directory,
-        "--into",
-        `${directory}-new`
-      ]
-      const recovery = yield* NodeProcess.start([...line, "--kek-file", join(folder, "kek")], {
-        environment: { NODE_DEBUG: "child_process" }
-      })
-      const { stderr } = yield* recovery.end
-      expect(stderr.match(/^CHILD_PROCESS \d+: spawn/gm)?.length).toBeLessThan(leaves.length)
     })
 )
 
