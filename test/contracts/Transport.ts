@@ -5,6 +5,9 @@ import type * as Scope from "effect/Scope"
 import type { LogIndex, MemberId, Term } from "../../src/domain/Ids.ts"
 import type { Message } from "../../src/domain/raft/Message.ts"
 import type { Receiver, Transport } from "../../src/services/peer/Transport.ts"
+import { until } from "../support/Sockets.ts"
+
+export { until }
 
 export const member = (id: number) => id as MemberId
 
@@ -48,17 +51,6 @@ export class Post {
 
 /** Opens members 1 … count that know each other. */
 export type Open = (count: number) => Effect.Effect<ReadonlyArray<Post>, never, Scope.Scope>
-
-/**
- * Waits until `holds`, and repeats `meanwhile`, because messages sent before there is a connection are lost.
- */
-export const until = (holds: () => boolean, meanwhile: () => void = () => {}) =>
-  Effect.gen(function* () {
-    for (let at = 0; !holds(); at++) {
-      if (at % 10 === 0) meanwhile()
-      yield* Effect.promise(() => new Promise<void>((resolve) => setImmediate(resolve)))
-    }
-  })
 
 export function suite(name: string, open: Open): void {
   describe(`Transport: ${name}`, () => {

@@ -74,12 +74,16 @@ export const connecting = (address: { readonly host: string; readonly port: numb
     ({ socket }) => Effect.sync(() => socket.destroy())
   )
 
-/** Checks the condition on every turn of the event loop until it holds. Dies if that takes too long. */
-export const until = (condition: () => boolean) =>
+/**
+ * Checks the condition on every turn of the event loop until it holds. Dies if that takes too long.
+ * Repeats `meanwhile`, because messages sent before there is a connection are lost.
+ */
+export const until = (condition: () => boolean, meanwhile: () => void = () => {}) =>
   Effect.promise(async (signal) => {
     const deadline = performance.now() + hangMillis
-    while (!signal.aborted && !condition()) {
+    for (let at = 0; !signal.aborted && !condition(); at++) {
       if (performance.now() > deadline) throw new Error(`this never became true: ${condition}`)
+      if (at % 10 === 0) meanwhile()
       await turn()
     }
   })
