@@ -15,46 +15,43 @@ import {
 } from "../../src/shared.ts"
 import * as ProcessCluster from "../support/ProcessCluster.ts"
 
-describe.each(["a5a18446", "ccd49257", "ee37e600", "9f9640bb"])(
-  "the earlier release %s",
-  async (commit) => {
-    const program = await ReleasedPrograms.commandOf(commit)
+describe.each(ReleasedPrograms.compatible)("the earlier release %s", async (commit) => {
+  const program = await ReleasedPrograms.commandOf(commit)
 
-    it.live(
-      "serves a data directory whose move to a database the current release began and abandoned, and its audit passes",
-      (context) =>
-        Effect.gen(function* () {
-          if (program === undefined)
-            return context.skip(`no history here, reason: ${commit} is not in it`)
-          const { all, kek, kekFile } = yield* ProcessCluster.setUp(1)
-          const place = all[0]!
-          const parts = Layer.merge(
-            SharedLogMemory.layer({ database: new MemoryDatabase(), log: "orders" }),
-            KekProviderFile.layer({ path: kekFile })
-          )
-          const options = { directory: place.directory, nodeName: NodeName.make(place.nodeName) }
-          const begunMove = Effect.map(
-            runProcedure(NodeProcedures.encryptEverything({ raiseLevel: true })),
-            ({ audit }) => audit.members[0]?.audit?.begunMove
-          )
-          const movable = Effect.provide(Layer.provide(MovableNode.layerKv(options), parts))
+  it.live(
+    "serves a data directory whose move to a database the current release began and abandoned, and its audit passes",
+    (context) =>
+      Effect.gen(function* () {
+        if (program === undefined)
+          return context.skip(`no history here, reason: ${commit} is not in it`)
+        const { all, kek, kekFile } = yield* ProcessCluster.setUp(1)
+        const place = all[0]!
+        const parts = Layer.merge(
+          SharedLogMemory.layer({ database: new MemoryDatabase(), log: "orders" }),
+          KekProviderFile.layer({ path: kekFile })
+        )
+        const options = { directory: place.directory, nodeName: NodeName.make(place.nodeName) }
+        const begunMove = Effect.map(
+          runProcedure(NodeProcedures.encryptEverything({ raiseLevel: true })),
+          ({ audit }) => audit.members[0]?.audit?.begunMove
+        )
+        const movable = Effect.provide(Layer.provide(MovableNode.layerKv(options), parts))
 
-          // The database refuses the move, because another log has the name.
-          yield* Effect.provide(Kv.put("a", "other"), Layer.provide(SharedNode.layerKv(), parts))
-          const refusedMove = Effect.flip(LogMove.use(({ move }) => move))
-          yield* movable(Effect.andThen(Kv.put("a", "own"), refusedMove))
-          expect(yield* movable(begunMove)).toBe("abandoned")
+        // The database refuses the move, because another log has the name.
+        yield* Effect.provide(Kv.put("a", "other"), Layer.provide(SharedNode.layerKv(), parts))
+        const refusedMove = Effect.flip(LogMove.use(({ move }) => move))
+        yield* movable(Effect.andThen(Kv.put("a", "own"), refusedMove))
+        expect(yield* movable(begunMove)).toBe("abandoned")
 
-          const node = yield* ProcessCluster.serveAt(place, kek, { program })
-          const released = (...line: ReadonlyArray<string>) =>
-            NodeProcess.runReleased(program, ...line, ...ProcessCluster.socketOf(place))
-          expect((yield* released("kv", "get", "a")).stdout.trim()).toBe("own")
-          expect(yield* released("encryption", "audit")).toMatchObject({ code: 0 })
-          expect(yield* released("encryption", "scrub", "--again")).toMatchObject({ code: 0 })
-          node.kill("SIGTERM")
-          yield* node.end
-          expect(yield* movable(begunMove), "the release has kept the note").toBe("abandoned")
-        }).pipe(Effect.provideService(References.MinimumLogLevel, "None"))
-    )
-  }
-)
+        const node = yield* ProcessCluster.serveAt(place, kek, { program })
+        const released = (...line: ReadonlyArray<string>) =>
+          NodeProcess.runReleased(program, ...line, ...ProcessCluster.socketOf(place))
+        expect((yield* released("kv", "get", "a")).stdout.trim()).toBe("own")
+        expect(yield* released("encryption", "audit")).toMatchObject({ code: 0 })
+        expect(yield* released("encryption", "scrub", "--again")).toMatchObject({ code: 0 })
+        node.kill("SIGTERM")
+        yield* node.end
+        expect(yield* movable(begunMove), "the release has kept the note").toBe("abandoned")
+      }).pipe(Effect.provideService(References.MinimumLogLevel, "None"))
+  )
+})
