@@ -38,8 +38,16 @@ it.effect(
   () =>
     Effect.gen(function* () {
       const stopped = new NodeStopped({ reason: "it is shutting down", nodeName: "n1" as never })
-      const waiting = yield* Effect.forkChild(OutageRetry.retryDuringOutage(Effect.fail(stopped)))
-      for (let second = 0; second < 300; second++) yield* TestClock.adjust("1 second")
+      let callCount = 0
+      const call = Effect.suspend(() => {
+        callCount += 1
+        return Effect.fail(stopped)
+      })
+      const waiting = yield* Effect.forkChild(OutageRetry.retryDuringOutage(call))
+      for (let second = 1; second <= 300; second++) {
+        yield* TestClock.adjust("1 second")
+        expect(callCount).toBe(1 + 10 * second)
+      }
       expect(waiting.pollUnsafe()).toBeUndefined()
       yield* Fiber.interrupt(waiting)
     })
