@@ -9,6 +9,7 @@
  * A `KeyObject` is also faster: `node:crypto` runs at 3.5 times the speed that it reaches with raw bytes.
  * Proof: `DataKey.test.ts`.
  */
+
 import { createSecretKey, hkdfSync, type KeyObject } from "node:crypto"
 import { inspect } from "node:util"
 import * as Redacted from "effect/Redacted"
@@ -17,6 +18,7 @@ import { invariant } from "../Invariant.ts"
 import { KekUnavailable } from "./Errors.ts"
 import * as KeySlot from "./KeySlot.ts"
 import * as Nonce from "./Nonce.ts"
+import * as WipedBytes from "./WipedBytes.ts"
 
 /** A data key seals either values in the state store or entries in the log, never both. */
 export type KeyPurpose = "storage" | "raft"
@@ -141,15 +143,16 @@ export class KeyEncryptionKey extends SecretKey {
     const bytes = Redacted.isRedacted(source) ? Redacted.value(source) : source
     const detail = `${bytes.length} bytes`
     if (bytes.length !== keyBytes) throw unusable({ reason: "wrongSize", detail })
-    const isZero = bytes.every((byte) => byte === 0)
-    if (isZero && zeroedBuffers.has(bytes)) {
+    const zeros = WipedBytes.observe(bytes)
+    if (zeros !== undefined && zeroedBuffers.has(bytes)) {
       throw unusable({
         reason: "missing",
         detail: "these bytes were zeroed when another key was created from them; pass a fresh copy"
       })
     }
     super(bytes)
-    if (!isZero) zeroedBuffers.add(bytes)
+    if (zeros === undefined) zeroedBuffers.add(bytes)
+    else zeroKeks.set(this, zeros)
   }
 
   /**
@@ -180,6 +183,11 @@ export class KeyEncryptionKey extends SecretKey {
  * create an all-zero KEK.
  */
 const zeroedBuffers = new WeakSet<Uint8Array>()
+
+const zeroKeks = new WeakMap<KeyEncryptionKey, WipedBytes.Zeros>()
+
+/** Says why a KEK is all zeros, if it is. Such a KEK must still open the stores that it has encrypted. */
+export const zerosOf = (kek: KeyEncryptionKey): WipedBytes.Zeros | undefined => zeroKeks.get(kek)
 
 const unusable = (problem: Pick<KekUnavailable, "reason" | "detail">) =>
   new KekUnavailable({ source: "the bytes given", ...problem })

@@ -8,6 +8,7 @@
  * is used. The directory's identity is never replaced.
  * Proof: `test/layers/admission/Boot.test.ts`.
  */
+
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
@@ -40,6 +41,7 @@ import { Keystore } from "../../services/encryption/Keystore.ts"
 import { Csprng } from "../../services/node/Csprng.ts"
 import { LocalStore } from "../../services/storage/LocalStore.ts"
 import { PeerKeys } from "../../services/storage/PeerKeys.ts"
+import { RaftLogStore } from "../../services/storage/RaftLogStore.ts"
 import { Telemetry } from "../../services/telemetry/Telemetry.ts"
 import { attempt } from "../runtime/SynchronousFailure.ts"
 import * as FoundingEntries from "./FoundingEntries.ts"
@@ -116,6 +118,7 @@ const admit = Effect.fnUntraced(function* (record: LocalRecord) {
     const entries = yield* FoundingEntries.make({
       clusterId,
       keystore,
+      isInMemory: Option.getOrUndefined(yield* Effect.serviceOption(RaftLogStore))?.isInMemory,
       voters: founding,
       level: Math.min(commonLevel ?? limit, limit)
     })

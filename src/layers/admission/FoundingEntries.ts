@@ -54,10 +54,10 @@ const levelsOf = (voters: ReadonlyArray<Member>, last: number): ReadonlyArray<Co
  */
 const sealingOf = Effect.fnUntraced(function* (
   keystore: Keystore["Service"],
-  clusterId: ClusterId,
-  voters: ReadonlyArray<Member>
+  { clusterId, isInMemory, voters }: Founded
 ) {
-  const storage = yield* keystore.draw({ purpose: "storage", clusterId, taken: new Set() })
+  const isFirst = isInMemory !== true
+  const storage = yield* keystore.draw({ purpose: "storage", clusterId, taken: new Set(), isFirst })
   const usedKeyIds = new Set([storage.keyId])
   const raft = yield* keystore.draw({ purpose: "raft", clusterId, taken: usedKeyIds })
   const writers = voters.map(({ incarnation, nodeName }) => ({ nodeName, incarnation }))
@@ -75,16 +75,14 @@ export interface Founded {
   readonly level: number
   /** The keystore that generates the first data keys, or `undefined` if the cluster begins in plaintext. */
   readonly keystore: Keystore["Service"] | undefined
+  /** True if the log ends with the process. */
+  readonly isInMemory?: boolean | undefined
 }
 
-export const make = ({
-  clusterId,
-  keystore,
-  level,
-  voters
-}: Founded): Effect.Effect<ReadonlyArray<Entry>, KekUnavailable> =>
-  Effect.map(
-    keystore === undefined ? Effect.succeed([]) : sealingOf(keystore, clusterId, voters),
+export function make(founded: Founded): Effect.Effect<ReadonlyArray<Entry>, KekUnavailable> {
+  const { keystore, level, voters } = founded
+  return Effect.map(
+    keystore === undefined ? Effect.succeed([]) : sealingOf(keystore, founded),
     (sealing) =>
       [...membershipOf(voters), ...levelsOf(voters, level), ...sealing].map((entry, at) => ({
         term: Founding.term,
@@ -92,3 +90,4 @@ export const make = ({
         ...entry
       }))
   )
+}

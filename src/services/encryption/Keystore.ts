@@ -189,6 +189,11 @@ export class Keystore extends Context.Service<
        * An existing wrapped key of the cluster. Every KEK that unwraps this key must also unwrap the new key.
        */
       readonly beside?: Uint8Array
+      /**
+       * True if a durable store is about to get its first data keys. The default keystore then refuses a KEK
+       * whose bytes were wiped before the node read them.
+       */
+      readonly isFirst?: boolean
     }) => Effect.Effect<NewKey, KekUnavailable>
   }
 >()("sealog/Keystore") {}
