@@ -101,6 +101,7 @@ const stateBy = (call: Calls.Call) => ({
   nodeReport: call("NodeReport"),
   encryptionStatus: call("EncryptionStatus"),
   encryptionSurvey: call("EncryptionSurvey"),
+  encryptionPreflight: call("EncryptionPreflight"),
   enableStorageEnvelope: call("EnableStorageEnvelope"),
   cutoverDryRun: call("CutoverDryRun"),
   enableRaftEnvelope: call("EnableRaftEnvelope"),
