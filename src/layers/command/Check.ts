@@ -2,6 +2,7 @@
  * `sealog check` scans and compares the states of all members (SPEC §26). The exit code is 0 only if every
  * member was checked without a finding. Proof: `test/e2e/Check.test.ts`, `test/e2e/CheckAdvice.test.ts`.
  */
+
 import * as Command from "effect/cli/Command"
 import * as Effect from "effect/Effect"
 import type { CheckedMember, ClusterCheck } from "../../domain/api/CheckApi.ts"
@@ -16,6 +17,7 @@ import { AnswerIsNo } from "./Failure.ts"
 import * as MemberProgress from "./MemberProgress.ts"
 import * as Output from "./Output.ts"
 import * as Progress from "./Progress.ts"
+import * as Warnings from "./Warnings.ts"
 
 const problems: Readonly<Record<Finding.Finding["problem"], string>> = {
   damaged: "is damaged",
@@ -122,6 +124,7 @@ export const command = Command.make(
     const isHalted =
       !check.isClean && check.members.length === 1 && (yield* client.status).halted !== undefined
     yield* Output.answer({ json: jsonOf(check), text: textOf(check, isHalted) })
+    yield* Warnings.ofRestarts(client)
     if (!check.isClean) return yield* new AnswerIsNo()
   }, Effect.scoped)
 ).pipe(

@@ -101,14 +101,19 @@ export const make = Effect.fnUntraced(function* <E>(
   total: Effect.Effect<number | undefined, E> = Effect.succeed(initialTask.total)
 ): Effect.fn.Return<Progress, never, Scope.Scope> {
   if (yield* isSilent) return { add: () => {} }
-  const task = { ...initialTask, total: yield* Effect.orElseSucceed(total, () => undefined) }
+  const task = { ...initialTask }
+  // The work must not wait for a node that does not report the size.
+  const learnTotal = Effect.map(total, (size) => {
+    task.total = size
+  })
+  yield* Effect.forkScoped(Effect.ignore(learnTotal), { startImmediately: true })
   const nowMillis = yield* MonotonicClock.now
   const from = nowMillis()
   let done = 0
   // Before the first byte of a pipe, the program that writes to it may be asking for a password.
-  const isPipe = task.unit === "bytes" && task.total === undefined
+  const isPipe = () => task.unit === "bytes" && task.total === undefined
   const line = Effect.sync(() =>
-    isPipe && done === 0 ? "" : lineOf(task, done, nowMillis() - from)
+    isPipe() && done === 0 ? "" : lineOf(task, done, nowMillis() - from)
   )
   yield* keepDrawing(line, betweenMillis)
   return {

@@ -1,4 +1,5 @@
 /** `sealog purge` erases deleted data (SPEC §27). Proof: `test/e2e/Purge.test.ts`. */
+
 import * as Command from "effect/cli/Command"
 import * as Flag from "effect/cli/Flag"
 import * as Effect from "effect/Effect"
@@ -11,6 +12,7 @@ import * as Scrub from "./encryption/Scrub.ts"
 import * as Flags from "./Flags.ts"
 import * as Output from "./Output.ts"
 import * as Progress from "./Progress.ts"
+import * as Warnings from "./Warnings.ts"
 
 const titles = {
   copies:
@@ -87,6 +89,7 @@ export const command = Command.make(
   },
   Effect.fnUntraced(function* ({ grace, resume, ...flags }) {
     const client = yield* Client.connect(flags)
+    yield* Warnings.ofRestarts(client)
     const purge = Purge.make(client, { graceMillis: 1_000 * grace, resume })
     const result = yield* Progress.follow(purge, rendererOf(client))
     yield* Output.answer({ json: result, text: textOf(result) })

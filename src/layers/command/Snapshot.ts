@@ -2,6 +2,7 @@
  * `sealog snapshot save|inspect|verify|restore|rewrap` saves a consistent copy of the cluster, and creates a
  * new cluster from that copy (SPEC §16). Proof: `test/e2e/Snapshot.test.ts`.
  */
+
 import * as Argument from "effect/cli/Argument"
 import * as Command from "effect/cli/Command"
 import * as Flag from "effect/cli/Flag"
@@ -23,6 +24,7 @@ import { CommandProcess } from "./Process.ts"
 import * as Progress from "./Progress.ts"
 import * as SkipDamaged from "./SkipDamaged.ts"
 import * as ConfigFile from "./serve/ConfigFile.ts"
+import * as Warnings from "./Warnings.ts"
 
 const file = Argument.String("FILE").pipe(
   Argument.withDescription("File from `snapshot save`; - is stdin")
@@ -74,8 +76,9 @@ const save = Command.make(
     if (out === "-" && (yield* CommandProcess).stdout.isTTY === true)
       return yield* SnapshotSave.notWritten("stdout")(InputFile.terminalRefusal())
     const client = yield* Client.connect(flags)
-    if (out !== "-") return yield* Output.answer(yield* backup(client, out))
-    yield* Output.complain(answerOf(out, yield* toStdout(client)).text)
+    if (out === "-") yield* Output.complain(answerOf(out, yield* toStdout(client)).text)
+    else yield* Output.answer(yield* backup(client, out))
+    yield* Warnings.ofRestarts(client)
   }, Effect.scoped)
 ).pipe(Command.withDescription("Save a snapshot of the running cluster, from any member"))
 

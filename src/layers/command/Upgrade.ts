@@ -11,12 +11,14 @@ import * as Client from "./Client.ts"
 import * as KeyChangeNote from "./KeyChangeNote.ts"
 import * as Output from "./Output.ts"
 import * as Progress from "./Progress.ts"
+import * as Warnings from "./Warnings.ts"
 
 const finish = Command.make(
   "finish",
   Client.flags,
   Effect.fnUntraced(function* (options) {
     const client = yield* Client.connect(options)
+    yield* Warnings.ofRestarts(client)
     const result = yield* Progress.untilAnswered(Idempotent.ask(client.finishUpgrade))
     const ownLevel = yield* LevelLimit
     if (result.level < ownLevel) {

@@ -3,6 +3,7 @@
 import * as Effect from "effect/Effect"
 import type { ClusterCheck } from "../../domain/api/CheckApi.ts"
 import * as ReadableError from "../../domain/ReadableError.ts"
+import * as RestartFindings from "../client/RestartFindings.ts"
 import * as Connection from "../wire/Connection.ts"
 import * as Procedure from "./Procedure.ts"
 import type { Client } from "./ProcedureClient.ts"
@@ -30,4 +31,6 @@ export const run = (client: Client) =>
 export type Failure = Effect.Error<ReturnType<typeof run>>
 
 export const make = (client: Client): Procedure.Procedure<ClusterCheck, never, Failure> =>
-  Procedure.make<ClusterCheck, never, Failure, never>(() => run(client))
+  Procedure.make<ClusterCheck, never, Failure, never>(() =>
+    Effect.tap(run(client), RestartFindings.log(client))
+  )

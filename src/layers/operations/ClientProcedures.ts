@@ -12,6 +12,7 @@ import type { NodeName } from "../../domain/Ids.ts"
 import type * as KeyValueCsv from "../../domain/kv/KeyValueCsv.ts"
 import { KvStore } from "../../services/requests/KvStore.ts"
 import type { ClientTransport } from "../client/ClientTransport.ts"
+import * as RestartFindings from "../client/RestartFindings.ts"
 import * as OptionArguments from "../decorators/OptionArguments.ts"
 import * as ChangeKek from "./ChangeKek.ts"
 import * as CheckCluster from "./CheckCluster.ts"
@@ -80,7 +81,7 @@ export const checkCluster: Procedure<ClusterCheck, never, CheckCluster.Failure, 
 export const purge = (
   options: Purge.Options = {}
 ): Procedure<Purge.Result, Purge.Event, Purge.Failure, ClientTransport> =>
-  inProgram((client) => Purge.make(client, options))
+  inProgram((client) => Stream.onStart(Purge.make(client, options), RestartFindings.log(client)))
 
 /** The input of {@link importKeys}, and its format. */
 export interface ImportOptions {

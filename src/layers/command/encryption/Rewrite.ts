@@ -5,6 +5,7 @@
  * The cluster does the work, so stopping the command does not stop the rewrite. Running the command again
  * shows the progress. Proof: `test/e2e/Rewrite.test.ts`.
  */
+
 import * as Command from "effect/cli/Command"
 import * as Flag from "effect/cli/Flag"
 import * as Effect from "effect/Effect"
@@ -14,6 +15,7 @@ import * as RewriteWait from "../../operations/RewriteWait.ts"
 import * as Client from "../Client.ts"
 import * as Output from "../Output.ts"
 import * as Progress from "../Progress.ts"
+import * as Warnings from "../Warnings.ts"
 import * as Tables from "./Tables.ts"
 
 const lineOf = (rewrite: RewriteStatus): string => {
@@ -45,6 +47,7 @@ export const command = Command.make(
   },
   Effect.fnUntraced(function* (flags) {
     const client = yield* Client.connect(flags)
+    yield* Warnings.beforeStep(client)
     const start = yield* Progress.untilAnswered(Idempotent.ask(client.rewrite))
     if (flags.detach) {
       const summary = start.wasAlreadyBegun

@@ -2,6 +2,7 @@
  * `sealog encryption scrub` runs `RollingScrub` and renders its events (SPEC §18). Proof:
  * `test/e2e/Scrub.test.ts`.
  */
+
 import * as Command from "effect/cli/Command"
 import * as Flag from "effect/cli/Flag"
 import * as Effect from "effect/Effect"
@@ -14,6 +15,7 @@ import * as Client from "../Client.ts"
 import * as MemberProgress from "../MemberProgress.ts"
 import * as Output from "../Output.ts"
 import * as Progress from "../Progress.ts"
+import * as Warnings from "../Warnings.ts"
 
 export const mebibytes = (bytes: number, rounding: "up" | "down" = "up"): string =>
   `${(rounding === "up" ? Math.ceil : Math.floor)(bytes / 2 ** 20)} MiB`
@@ -136,6 +138,7 @@ export const command = Command.make(
   },
   Effect.fnUntraced(function* ({ again, ...flags }) {
     const client = yield* Client.connect(flags)
+    yield* Warnings.beforeStep(client)
     const result = yield* Progress.rendering(
       (event: RollingScrub.Event) => show(client, event),
       (report) => RollingScrub.run(client, { again }, report)

@@ -1,0 +1,84 @@
+/**
+ * Asks whether a member reports that it would not survive its restart (SPEC §17). Only callers act on the
+ * answer. The leader refuses nothing, because a rescue needs its backups and its changes of slots.
+ *
+ * Proof: `test/layers/client/RestartFindings.test.ts`, `test/e2e/RestartCheck.test.ts`.
+ */
+import * as Clock from "effect/Clock"
+import * as Context from "effect/Context"
+import * as Data from "effect/Data"
+import * as Effect from "effect/Effect"
+import * as Health from "../../domain/api/Health.ts"
+import * as RunningClock from "../runtime/RunningClock.ts"
+import * as Connection from "../wire/Connection.ts"
+import * as Idempotent from "./Idempotent.ts"
+import type * as RpcClientSocket from "./RpcClientSocket.ts"
+
+export type Client = Pick<RpcClientSocket.Client, "members" | "status" | "statusSurvey">
+
+/** A start would not find the files or the KEK that a member is using. */
+export class RestartUnsafe extends Data.TaggedError("RestartUnsafe")<{
+  readonly message: string
+}> {}
+
+type QueryFailure = Effect.Error<Client[keyof Client]>
+export type Failure = QueryFailure | RestartUnsafe
+
+/** Leaves the node time to give up on a silent member. */
+const answerMillisMax = 4_000
+
+/** Ends after `answerMillisMax` of real time, because a test clock may never advance. */
+const deadline: Effect.Effect<unknown> = Effect.provideService(
+  RunningClock.timeoutOption(Effect.never, answerMillisMax),
+  Clock.Clock,
+  Context.get(Context.empty(), Clock.Clock)
+)
+
+/** Returns one line for each finding. A query that fails, hangs or is forbidden only adds no findings. */
+export const warningsOf = (client: Client): Effect.Effect<ReadonlyArray<string>> =>
+  read(client, (query) =>
+    Effect.raceFirst(
+      Effect.orElseSucceed(query, () => []),
+      Effect.as(deadline, [])
+    )
+  )
+
+/** Logs the findings for a program. `loggedLines` keeps one run from logging a line twice. */
+export const log = Effect.fnUntraced(function* (
+  client: Client,
+  loggedLines: Set<string> = new Set()
+): Effect.fn.Return<void> {
+  for (const line of yield* warningsOf(client)) {
+    if (!loggedLines.has(line)) yield* Effect.logWarning(line)
+    loggedLines.add(line)
+  }
+})
+
+/** Stops an operator's encryption if a member has a finding, or if the connected node cannot be asked. */
+export const requireNone = Effect.fnUntraced(function* (
+  client: Client
+): Effect.fn.Return<void, Failure> {
+  const lines = yield* read(client, (query) =>
+    Effect.catchTag(Idempotent.ask(query), "RequestDied", (failure) =>
+      Connection.isUnknownRequest(failure) ? Effect.succeed([]) : Effect.fail(failure)
+    )
+  )
+  if (lines.length === 0) return
+  return yield* new RestartUnsafe({
+    message: `the encryption cannot go on, because ${lines.join("; ")}. Try again once the finding has ended`
+  })
+})
+
+const read = <E>(
+  client: Client,
+  ask: <A>(
+    query: Effect.Effect<ReadonlyArray<A>, QueryFailure>
+  ) => Effect.Effect<ReadonlyArray<A>, E>
+): Effect.Effect<ReadonlyArray<string>, E> =>
+  Effect.gen(function* () {
+    const queries = [Effect.map(client.status, (own) => [own]), client.statusSurvey]
+    const statuses = (yield* Effect.forEach(queries, ask, { concurrency: 2 })).flat()
+    if (statuses.every(({ restartRisks }) => restartRisks === undefined)) return []
+    const findings = Health.ofRestarts({ members: yield* ask(client.members), statuses })
+    return findings.map(({ remedy, text }) => `${text}; ${remedy}`)
+  })
