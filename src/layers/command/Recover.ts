@@ -2,6 +2,7 @@
  * `sealog recover` creates a new cluster from a surviving member, after the majority is lost (SPEC §16).
  * Proof: `test/e2e/Recover.test.ts`.
  */
+
 import * as Command from "effect/cli/Command"
 import * as Flag from "effect/cli/Flag"
 import * as Effect from "effect/Effect"
@@ -13,6 +14,7 @@ import * as Progress from "./Progress.ts"
 import * as SkipDamaged from "./SkipDamaged.ts"
 import * as Snapshot from "./Snapshot.ts"
 import * as ConfigFile from "./serve/ConfigFile.ts"
+import * as Warnings from "./Warnings.ts"
 
 export const command = Command.make(
   "recover",
@@ -33,6 +35,7 @@ export const command = Command.make(
   Effect.fnUntraced(function* ({ directory, into, keepsAccess, skipsDamaged, ...flags }) {
     yield* ConfigFile.requireComplete(flags)
     const { recover } = yield* Effect.promise(() => import("../operations/Recovery.ts"))
+    const { warningsOf } = yield* Effect.promise(() => import("../operations/SnapshotRestore.ts"))
     const result = yield* Effect.provide(
       Progress.metered(Effect.scoped(recover({ directory, into, keepsAccess, skipsDamaged }))),
       yield* KekSource.layerOf(flags)
@@ -67,6 +70,7 @@ export const command = Command.make(
         directory: into,
         keyCount,
         clusterId,
+        encrypted: result.isEncrypted,
         revision: head.revision,
         nodeName,
         lastTerm,
@@ -78,6 +82,7 @@ export const command = Command.make(
       },
       text: `${into} has ${keyCount} keys, recovered from ${nodeName}'s ${source} up to entry ${lastIndex}${open}\n${missing}\nthis is a new cluster: start ${nodeName} on this directory, then let other nodes join with empty directories; never start the old members again${Snapshot.accessNote(keepsAccess, result)}`
     })
+    yield* Warnings.print(warningsOf(into, result))
     if (incomplete !== undefined) return yield* new AnswerTellsFailure({ cause: incomplete })
   })
 ).pipe(

@@ -201,11 +201,13 @@ const restore = Command.make(
         keyCount,
         clusterId,
         authenticated,
+        encrypted: result.isEncrypted,
         from: jsonOf(head),
         ...(yield* SkipDamaged.report(result))
       },
       text: `${directory} has ${keyCount} keys, restored from ${textOf(head)}${authenticated ? "" : `; ${unauthenticatedNote}`}\nthis is a new cluster: start ${nodeName} on this directory with \`sealog serve\`${kek}, then let the other nodes join with empty directories${accessNote(keepsAccess, result)}`
     })
+    yield* Warnings.print(SnapshotRestore.warningsOf(directory, result))
   })
 ).pipe(Command.withDescription("Create the data directory of a new cluster from a snapshot"))
 

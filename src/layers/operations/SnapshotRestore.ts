@@ -25,6 +25,7 @@ import type {
 import { invariant } from "../../domain/Invariant.ts"
 import * as RowCheck from "../../domain/integrity/RowCheck.ts"
 import type { LostKeys } from "../../domain/kv/LostKeys.ts"
+import * as Value from "../../domain/kv/Value.ts"
 import * as Level from "../../domain/level/Level.ts"
 import * as ReadableError from "../../domain/ReadableError.ts"
 import * as CopyCheck from "../../domain/snapshot/CopyCheck.ts"
@@ -83,6 +84,11 @@ export type Restored = {
   readonly clusterId: ClusterId
   /** True if the new cluster refuses local users without an access file, as the old cluster did. */
   readonly isClosed?: boolean
+  /**
+   * False if the new cluster holds or writes plaintext, because the old cluster did when it saved the
+   * snapshot. The snapshot file itself can be encrypted all the same.
+   */
+  readonly isEncrypted?: boolean
   /** With `skipsDamaged`: the keys that were left out. */
   readonly lost?: ReadonlyArray<LostKeys>
   /** With `skipsDamaged`: the leases whose time to live was lost. They now have the longest time. */
@@ -191,7 +197,22 @@ const fromProgram = ({
         authentication: { allowsUnauthenticated, fingerprint }
       })
     )
+  ).pipe(
+    Stream.tap((event) =>
+      Effect.forEach(
+        event._tag === "Done" ? warningsOf(target.directory, event.result) : [],
+        (text) => Effect.logWarning(text)
+      )
+    )
   )
+
+/** Returns one warning if the restored or recovered store is not encrypted. */
+export const warningsOf = (directory: string, { isEncrypted }: Restored): ReadonlyArray<string> =>
+  isEncrypted === false
+    ? [
+        `the store in ${directory} is not encrypted: its data come from a cluster that had not finished an encryption, so values and new writes can lie on disk in plaintext. To encrypt it, start the node with a KEK, and run \`sealog encryption enable\`, or \`encryptEverything\` in a program`
+      ]
+    : []
 
 type Report = Procedure.Report<Event>
 const ignoreEvents: Report = () => Effect.void
@@ -250,6 +271,7 @@ export const restoreHere = Effect.fnUntraced(function* (
   const old = new SnapshotState.SnapshotState()
   let origin: Pick<Restored, "head" | "isAuthenticated"> | undefined
   let keyCount = 0
+  let hasPlaintext = false
   const life = { clusterId, member, keepsAccess, level: yield* LevelLimit }
   const begin = yield* Effect.cached(writeState(staging, old, life, createNodeKey))
   const loadReading = yield* Effect.cached(readingOf(old))
@@ -279,7 +301,9 @@ export const restoreHere = Effect.fnUntraced(function* (
         const soundRows = salvage
           ? storeRows.flatMap((row) => salvage.rowsFor(row, reading))
           : storeRows
-        keyCount += soundRows.filter(({ table }) => table === "kv").length
+        const keyRows = soundRows.filter(({ table }) => table === "kv")
+        keyCount += keyRows.length
+        hasPlaintext ||= keyRows.some(({ value }) => !Value.isSealedIn(value))
         yield* staging.write(soundRows)
       })
   })
@@ -295,7 +319,8 @@ export const restoreHere = Effect.fnUntraced(function* (
   const losses: Pick<Restored, "damagedLeases" | "lost"> = salvage
     ? { lost: salvage.lost, damagedLeases: salvage.damagedLeases }
     : {}
-  return { ...origin, keyCount, clusterId, isClosed, ...losses } satisfies Restored
+  const isEncrypted = of.cutover !== 0 && !hasPlaintext
+  return { ...origin, keyCount, clusterId, isClosed, isEncrypted, ...losses } satisfies Restored
 })
 
 /** Unwraps the old cluster's storage keys, with which the rows are verified. */
