@@ -1,5 +1,7 @@
 /** The errors of access control: a request was denied, or a change to the grants was refused. */
+
 import * as Schema from "effect/Schema"
+import * as StepAdvice from "../encryption/StepAdvice.ts"
 import * as ReadableError from "../ReadableError.ts"
 
 interface Denial {
@@ -63,8 +65,7 @@ const sentences = {
     "clients still have access (see `sealog access list`); remove them first, or keep access control on",
   tooMany:
     "the cluster has reached its limit of 1,024 clients; remove a client first (sealog access remove)",
-  noKeys:
-    "the cluster has no data keys yet, and remote clients need them to verify the cluster; run `sealog encryption enable` first"
+  noKeys: `the cluster has no data keys yet, and remote clients need them to verify the cluster; ${StepAdvice.storageEnvelope}`
 } as const
 
 /** The cluster refused a change of access, and nothing changed. */
