@@ -1,5 +1,5 @@
 /** SPEC §14: `sealog encryption enable` checks every member's KEK before it writes anything. */
-import { copyFileSync, existsSync, rmSync } from "node:fs"
+import { copyFileSync, existsSync, readFileSync, rmSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
@@ -73,6 +73,37 @@ describe("sealog encryption enable", () => {
         assert.strictEqual(code, 0, stderr)
         assert.match(stderr, /warning: the KEK source of n2 was not checked/)
         yield* Process.succeed("snapshot", "verify", backup, "--kek-file", newKek)
+      })
+  )
+
+  it.live(
+    "tries a rejected PIN once on each member, and keeps checking a source that answers, also through a follower",
+    () =>
+      Effect.gen(function* () {
+        const all = yield* ProcessCluster.places(3)
+        const folder = yield* Process.temporaryDirectory
+        const { kekFile } = yield* Process.fresh
+        const at = (name: string) => join(folder, name)
+        writeFileSync(
+          at("token"),
+          `#!/bin/sh\nprintf x >>"$1"\n[ ! -e "$1.rejects" ] || exit 77\nbase64 <"${kekFile}"\n`,
+          { mode: 0o700 }
+        )
+        yield* ProcessCluster.founded(all, ({ nodeName }) => [
+          "--kek-command",
+          `${at("token")} ${at(nodeName)}`
+        ])
+        yield* ProcessCluster.put(all, "k", "v")
+        yield* Process.succeed("leader", "transfer", "n1", ...ProcessCluster.socketOf(all[0]!))
+        for (const name of ["n1", "n2", "n3", "n1.rejects", "n2.rejects"])
+          writeFileSync(at(name), "")
+        const { code, stderr } = yield* enableAt(all[1]!, at("backup"))
+        assert.strictEqual(code, 0, stderr)
+        assert.lengthOf(stderr.match(/KEK source of n1, n2 was not checked/g)!, 1)
+        assert.deepStrictEqual(
+          all.map(({ nodeName }) => readFileSync(at(nodeName)).length),
+          [1, 1, 2]
+        )
       })
   )
 })

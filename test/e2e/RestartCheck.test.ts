@@ -204,3 +204,28 @@ it.live(
       yield* stop(node, "SIGTERM")
     })
 )
+
+it.live(
+  "a resumed encryption is refused at every member while one KEK file is replaced, and completes after the rescue",
+  () =>
+    Effect.gen(function* () {
+      const { all, kek } = yield* ProcessCluster.setUp(3)
+      const ownKek = `${kek[1]}.n3`
+      Fs.copyFileSync(kek[1]!, ownKek)
+      const { nodes } = yield* ProcessCluster.founded(all, ({ nodeName }) =>
+        nodeName === "n3" ? ["--kek-file", ownKek] : kek
+      )
+      const first = socketOf(all[0]!)
+      yield* put(all, "before", "1")
+      yield* succeed("encryption", "enable-storage-envelope", ...first)
+      Fs.writeFileSync(ownKek, Buffer.alloc(32, 9))
+      yield* nodes[2]!.said(/event=RestartUnsafe/)
+      for (const place of all) {
+        const { code, stderr } = yield* sealog("encryption", "enable", "--yes", ...socketOf(place))
+        expect([code, stderr]).toEqual([1, expect.stringMatching(/n3 would not.*RestartUnsafe/)])
+      }
+      yield* succeed("encryption", "slot", "add", "rescue", "--kek-file", ownKek, ...first)
+      yield* nodes[2]!.said(/event=RestartRiskEnded/)
+      yield* succeed("encryption", "enable", "--yes", ...first)
+    })
+)

@@ -40,7 +40,7 @@ describe("sealog encryption rotate-dek", () => {
         const client = yield* PlainClient.connect(node.endpoint)
         for (const purpose of purposes) {
           const refused = yield* rotateDek(node.address, purpose)
-          Process.assertRefused(refused, /run `sealog encryption enable` first/)
+          Process.assertRefused(refused, /run `sealog encryption enable-storage-envelope`/)
         }
         const written: Array<string> = []
         const write = (key: string) =>

@@ -9,7 +9,6 @@
  * A `KeyObject` is also faster: `node:crypto` runs at 3.5 times the speed that it reaches with raw bytes.
  * Proof: `DataKey.test.ts`.
  */
-
 import { createSecretKey, hkdfSync, type KeyObject } from "node:crypto"
 import { inspect } from "node:util"
 import * as Redacted from "effect/Redacted"

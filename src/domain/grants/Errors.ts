@@ -1,5 +1,4 @@
 /** The errors of access control: a request was denied, or a change to the grants was refused. */
-
 import * as Schema from "effect/Schema"
 import * as StepAdvice from "../encryption/StepAdvice.ts"
 import * as ReadableError from "../ReadableError.ts"

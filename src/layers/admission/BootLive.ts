@@ -8,7 +8,6 @@
  * is used. The directory's identity is never replaced.
  * Proof: `test/layers/admission/Boot.test.ts`.
  */
-
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"

@@ -2,7 +2,6 @@
  * `sealog check` scans and compares the states of all members (SPEC §26). The exit code is 0 only if every
  * member was checked without a finding. Proof: `test/e2e/Check.test.ts`, `test/e2e/CheckAdvice.test.ts`.
  */
-
 import * as Command from "effect/cli/Command"
 import * as Effect from "effect/Effect"
 import type { CheckedMember, ClusterCheck } from "../../domain/api/CheckApi.ts"

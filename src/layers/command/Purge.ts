@@ -1,5 +1,4 @@
 /** `sealog purge` erases deleted data (SPEC §27). Proof: `test/e2e/Purge.test.ts`. */
-
 import * as Command from "effect/cli/Command"
 import * as Flag from "effect/cli/Flag"
 import * as Effect from "effect/Effect"

@@ -2,7 +2,6 @@
  * `sealog recover` creates a new cluster from a surviving member, after the majority is lost (SPEC §16).
  * Proof: `test/e2e/Recover.test.ts`.
  */
-
 import * as Command from "effect/cli/Command"
 import * as Flag from "effect/cli/Flag"
 import * as Effect from "effect/Effect"

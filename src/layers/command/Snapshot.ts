@@ -2,7 +2,6 @@
  * `sealog snapshot save|inspect|verify|restore|rewrap` saves a consistent copy of the cluster, and creates a
  * new cluster from that copy (SPEC §16). Proof: `test/e2e/Snapshot.test.ts`.
  */
-
 import * as Argument from "effect/cli/Argument"
 import * as Command from "effect/cli/Command"
 import * as Flag from "effect/cli/Flag"

@@ -3,7 +3,6 @@
  *
  * An error never contains bytes of the key. Proof: `test/layers/encryption/KekProviderMemory.test.ts`.
  */
-
 import * as Config from "effect/Config"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"

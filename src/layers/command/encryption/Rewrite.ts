@@ -5,7 +5,6 @@
  * The cluster does the work, so stopping the command does not stop the rewrite. Running the command again
  * shows the progress. Proof: `test/e2e/Rewrite.test.ts`.
  */
-
 import * as Command from "effect/cli/Command"
 import * as Flag from "effect/cli/Flag"
 import * as Effect from "effect/Effect"

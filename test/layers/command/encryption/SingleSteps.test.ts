@@ -1,0 +1,114 @@
+/** SPEC §18: what the single steps of an encryption advise, and what a restore says after each of them. */
+import { writeFileSync } from "node:fs"
+import { join } from "node:path"
+import { expect, it } from "@effect/vitest"
+import * as Effect from "effect/Effect"
+import * as Logger from "effect/Logger"
+import { Kv, NodeName, restoreSnapshot, runProcedure, Sealog } from "../../../../src/index.ts"
+import * as CommandInProcess from "../../../support/CommandInProcess.ts"
+import { LogLines } from "../../../support/LogLines.ts"
+import { kek, kekValue } from "../../../support/MemoryNode.ts"
+import { temporaryDirectory } from "../../../support/ProcessSealog.ts"
+import { servedNodeAt } from "../../../support/ServedNode.ts"
+
+const steps = ["enable-storage-envelope", "enable-raft-envelope", "rewrite"]
+const nodeName = NodeName.make("n1")
+const plaintextWarning = /is not encrypted.*`sealog encryption enable`/
+
+const serve = Effect.fnUntraced(function* (settings = {}) {
+  const { address, node } = yield* servedNodeAt({ settings })
+  const keys = Array.from({ length: 300 }, (_, at) => `token/${at}`)
+  yield* Effect.provide(
+    Effect.forEach(keys, (key) => Kv.put(key, "v"), { concurrency: 50 }),
+    node
+  )
+  return (...line: Array<string>) => CommandInProcess.run([...line, "--endpoint", address])
+})
+
+/** Returns a function that names files in a new folder, which holds the file `kek`. */
+const folder = Effect.map(temporaryDirectory, (directory) => {
+  writeFileSync(join(directory, "kek"), Buffer.alloc(32, kekValue), { mode: 0o600 })
+  return (name: string) => join(directory, name)
+})
+
+it.live.each([
+  ["enable-raft-envelope --dry-run", "enable-storage-envelope"],
+  ["rewrite", "enable-storage-envelope"],
+  ["scrub", "enable-raft-envelope"]
+])(
+  "an early `%s` names the missing step `%s`, and the whole job as the alternative",
+  ([step, missing]) =>
+    Effect.gen(function* () {
+      const { stderr } = yield* (yield* serve())("encryption", ...step.split(" "))
+      expect(stderr).toContain(`${missing}\` for that step, or \`sealog encryption enable\``)
+    })
+)
+
+it.live.each([
+  [1.5, true],
+  [1_000, false]
+])(
+  "the single steps succeed with a quota of %s times the data (they warn: %s)",
+  ([factor, warns]) =>
+    Effect.gen(function* () {
+      const { dataBytes } = JSON.parse((yield* (yield* serve())("status", "--json")).stdout)
+      const sealog = yield* serve({ storeBytesMax: Math.round(factor * dataBytes) })
+      for (const step of steps) {
+        const { code, stderr } = yield* sealog("encryption", step)
+        expect([code, /warning: once encrypted.*quota/.test(stderr)], step).toEqual([0, warns])
+      }
+    })
+)
+
+it.live(
+  "the command and the procedure warn when they restore a backup from before the end of the rewrite",
+  () =>
+    Effect.gen(function* () {
+      const [sealog, at] = [yield* serve(), yield* folder]
+      for (const step of ["status", ...steps]) {
+        const isEncrypted = step === "rewrite"
+        yield* sealog("encryption", step)
+        yield* sealog("snapshot", "save", "--out", at(step))
+        const flags = [
+          "--name",
+          "n1",
+          "--data-dir",
+          at(`${step}.1`),
+          "--kek-file",
+          at("kek"),
+          "--json"
+        ]
+        const { stderr, stdout } = yield* CommandInProcess.run([
+          "snapshot",
+          "restore",
+          at(step),
+          ...flags
+        ])
+        expect([JSON.parse(stdout).encrypted, plaintextWarning.test(stderr)], step).toEqual([
+          isEncrypted,
+          !isEncrypted
+        ])
+        const lines = new LogLines()
+        const restore = restoreSnapshot({ from: at(step), directory: at(`${step}.2`), nodeName })
+        expect(
+          yield* Effect.provide(runProcedure(restore), [kek(), Logger.layer([lines.logger])])
+        ).toMatchObject({ isEncrypted })
+        expect(lines.warnings).toHaveLength(isEncrypted ? 0 : 1)
+      }
+    })
+)
+
+it.live.each([false, true])(
+  "`recover` warns only of a plaintext store, even if it is empty (encrypted: %s)",
+  (beginSealed) =>
+    Effect.gen(function* () {
+      const at = yield* folder
+      const node = Sealog.layerKv({ directory: at("old"), nodeName, beginSealed })
+      yield* Kv.get("a").pipe(Effect.provide(node), Effect.provide(kek()))
+      for (const more of [[], ["--skip-damaged"]]) {
+        const flags = ["--data-dir", at("old"), "--into", at(`new${more}`), "--kek-file", at("kek")]
+        const { code, stderr } = yield* CommandInProcess.run(["recover", ...flags, ...more])
+        expect([code, plaintextWarning.test(stderr)]).toEqual([0, !beginSealed])
+      }
+    })
+)

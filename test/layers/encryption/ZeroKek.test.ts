@@ -1,0 +1,158 @@
+/** SPEC §14: no encryption begins under a wiped KEK, and stores under zeros keep working. */
+import { join } from "node:path"
+import { describe, expect, it } from "@effect/vitest"
+import * as Effect from "effect/Effect"
+import * as Layer from "effect/Layer"
+import * as Logger from "effect/Logger"
+import * as Redacted from "effect/Redacted"
+import {
+  EncryptionAdmin,
+  KekProvider,
+  KekProviderMemory,
+  KeyEncryptionKey,
+  Kv,
+  MemoryDisk,
+  NodeName,
+  NodeProcedures,
+  NodeStatus,
+  restoreSnapshot,
+  runProcedure,
+  Sealog
+} from "../../../src/index.ts"
+import * as Recovery from "../../../src/layers/operations/Recovery.ts"
+import { LogLines } from "../../support/LogLines.ts"
+import { temporaryDirectory } from "../../support/ProcessSealog.ts"
+
+const nodeName = NodeName.make("n1")
+const realBytes = () => Buffer.alloc(32, 7)
+const real = KekProviderMemory.layer({ bytes: realBytes() })
+const zeros = KekProviderMemory.layer({ bytes: new Uint8Array(32) })
+const encrypt = runProcedure(NodeProcedures.encryptEverything({ raiseLevel: true }))
+const refusal = { _tag: "KekUnavailable", message: expect.stringContaining("were zeroed") }
+
+const onNode = (directory: string, kek: Layer.Layer<KekProvider>, beginSealed = false) =>
+  Effect.provide(Layer.provide(Sealog.layerKv({ directory, nodeName, beginSealed }), kek))
+
+function wiped(wrap = (bytes) => bytes) {
+  const bytes = realBytes()
+  const layer = KekProviderMemory.layer({ bytes: wrap(bytes) })
+  bytes.fill(0)
+  return layer
+}
+
+/** Returns memory from which a first KEK was made, which zeroed it. */
+function usedBytes() {
+  const bytes = realBytes()
+  new KeyEncryptionKey(bytes.subarray())
+  return bytes
+}
+
+describe.each([
+  ["bytes that were wiped after the layer was made", wiped()],
+  ["redacted bytes that were wiped", wiped(Redacted.make)],
+  ["bytes that an earlier KEK has used up", KekProviderMemory.layer({ bytes: usedBytes() })],
+  [
+    "a provider that hands over the same memory twice",
+    Layer.succeed(KekProvider, {
+      source: "a test",
+      load: Effect.sync(() => new KeyEncryptionKey(usedBytes()))
+    })
+  ]
+])("with %s", (_, kek) => {
+  it.live("a new encrypted store is refused, and its directory then works with the real KEK", () =>
+    Effect.gen(function* () {
+      const directory = yield* temporaryDirectory
+      expect(yield* Effect.flip(onNode(directory, kek, true)(Effect.void))).toMatchObject(refusal)
+      expect((yield* onNode(directory, real, true)(NodeStatus.status)).phase).toBe(2)
+    })
+  )
+
+  it.live("a live encryption is refused before it raises the level", () =>
+    Effect.flatMap(temporaryDirectory, (directory) =>
+      Effect.gen(function* () {
+        const admin = yield* EncryptionAdmin
+        const { level } = yield* NodeStatus.status
+        for (const begin of [encrypt, admin.enableStorageEnvelope])
+          expect(yield* Effect.flip(begin)).toMatchObject(refusal)
+        expect([(yield* NodeStatus.status).level, admin.status().keys]).toEqual([level, []])
+      }).pipe(onNode(directory, kek))
+    )
+  )
+})
+
+it.live(
+  "zeros that were given on purpose encrypt a store, even if they share a buffer with a wiped KEK",
+  () =>
+    Effect.gen(function* () {
+      const pool = Buffer.alloc(64).fill(7, 0, 32)
+      new KeyEncryptionKey(pool.subarray(0, 32))
+      const kek = KekProviderMemory.layer({ bytes: pool.subarray(32) })
+      expect((yield* onNode(yield* temporaryDirectory, kek, true)(NodeStatus.status)).phase).toBe(2)
+    })
+)
+
+it.live.each([
+  ["wiped", wiped(), 1],
+  ["zeros on purpose", zeros, 1],
+  ["real", real, 0]
+])(
+  "two stores in memory encrypt under a KEK that is %s, and warn once only if it is zeros",
+  ([_, kek, count]) =>
+    Effect.gen(function* () {
+      const lines = new LogLines()
+      for (const beginSealed of [true, false]) {
+        const node = Sealog.layerKvMemory({ disk: new MemoryDisk(), nodeName, beginSealed })
+        const context = yield* Layer.build(Layer.provide(node, [kek, Logger.layer([lines.logger])]))
+        expect((yield* Effect.provide(encrypt, context)).isClean).toBe(true)
+      }
+      expect(lines.warnings.map(({ message }) => message)).toEqual(
+        Array(count).fill(expect.stringMatching(/all zeros.*changeKek/))
+      )
+    })
+)
+
+it.live(
+  "a store under zeros resumes its encryption, rotates, and is restored and recovered with a wiped KEK",
+  () =>
+    Effect.gen(function* () {
+      const folder = yield* temporaryDirectory
+      const [directory, file, restored, into] = ["a", "b", "c", "d"].map((name) =>
+        join(folder, name)
+      )
+      const begin = EncryptionAdmin.use((admin) => admin.enableStorageEnvelope)
+      yield* onNode(directory, zeros)(Effect.andThen(Kv.put("token", "secret"), begin))
+      yield* Effect.gen(function* () {
+        expect((yield* encrypt).isClean).toBe(true)
+        for (const purpose of ["storage", "raft"])
+          yield* runProcedure(NodeProcedures.rotateDek({ purpose }))
+        yield* runProcedure(NodeProcedures.saveSnapshot({ to: file }))
+      }).pipe(onNode(directory, wiped()))
+      const restore = runProcedure(restoreSnapshot({ from: file, directory: restored, nodeName }))
+      const recover = Recovery.recover({ directory, into, keepsAccess: false })
+      yield* Effect.provide(Effect.andThen(restore, recover), wiped())
+      for (const copy of [restored, into])
+        expect(yield* onNode(copy, wiped(), true)(Kv.getText("token"))).toBe("secret")
+    })
+)
+
+it.live("the manual's steps give a store under zeros a real KEK and new data keys", () =>
+  Effect.gen(function* () {
+    const directory = yield* temporaryDirectory
+    const kek = new KeyEncryptionKey(realBytes())
+    const keyIds = EncryptionAdmin.useSync((admin) => admin.status().keys.map(({ id }) => id))
+    const oldIds = yield* onNode(
+      directory,
+      zeros,
+      true
+    )(Effect.andThen(Kv.put("token", "secret"), keyIds))
+    const slot = { name: "real", kind: "node", publicKey: kek.slotKey }
+    yield* onNode(directory, wiped())(EncryptionAdmin.use((admin) => admin.addSlot(slot)))
+    yield* Effect.gen(function* () {
+      const { exposedKeys } = yield* runProcedure(NodeProcedures.changeKek({ name: "real", kek }))
+      for (const keyId of exposedKeys) yield* runProcedure(NodeProcedures.retireDek({ keyId }))
+      expect((yield* keyIds).map((id) => oldIds.includes(id))).toEqual([false, false])
+    }).pipe(onNode(directory, real))
+    expect((yield* Effect.flip(onNode(directory, zeros)(Effect.void)))._tag).toBe("KekMismatch")
+    expect(yield* onNode(directory, real)(Kv.getText("token"))).toBe("secret")
+  })
+)
