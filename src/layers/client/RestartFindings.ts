@@ -34,8 +34,12 @@ const deadline: Effect.Effect<unknown> = Effect.provideService(
   Context.get(Context.empty(), Clock.Clock)
 )
 
-/** Returns one line for each finding. A query that fails, hangs or is forbidden only adds no findings. */
-export const warningsOf = (client: Client): Effect.Effect<ReadonlyArray<string>> =>
+/** Returns one line for each finding. */
+export const linesOf = (answers: Health.Answers): ReadonlyArray<string> =>
+  Health.ofRestarts(answers).map(({ remedy, text }) => `${text}; ${remedy}`)
+
+/** Collects the statuses for a warning. A query that fails, hangs or is forbidden counts as empty. */
+export const survey = (client: Client): Effect.Effect<Health.Answers> =>
   read(client, (query) =>
     Effect.raceFirst(
       Effect.orElseSucceed(query, () => []),
@@ -48,7 +52,7 @@ export const log = Effect.fnUntraced(function* (
   client: Client,
   loggedLines: Set<string> = new Set()
 ): Effect.fn.Return<void> {
-  for (const line of yield* warningsOf(client)) {
+  for (const line of linesOf(yield* survey(client))) {
     if (!loggedLines.has(line)) yield* Effect.logWarning(line)
     loggedLines.add(line)
   }
@@ -58,11 +62,12 @@ export const log = Effect.fnUntraced(function* (
 export const requireNone = Effect.fnUntraced(function* (
   client: Client
 ): Effect.fn.Return<void, Failure> {
-  const lines = yield* read(client, (query) =>
+  const answers = yield* read(client, (query) =>
     Effect.catchTag(Idempotent.ask(query), "RequestDied", (failure) =>
       Connection.isUnknownRequest(failure) ? Effect.succeed([]) : Effect.fail(failure)
     )
   )
+  const lines = linesOf(answers)
   if (lines.length === 0) return
   return yield* new RestartUnsafe({
     message: `the encryption cannot go on, because ${lines.join("; ")}. Try again once the finding has ended`
@@ -74,11 +79,15 @@ const read = <E>(
   ask: <A>(
     query: Effect.Effect<ReadonlyArray<A>, QueryFailure>
   ) => Effect.Effect<ReadonlyArray<A>, E>
-): Effect.Effect<ReadonlyArray<string>, E> =>
-  Effect.gen(function* () {
-    const queries = [Effect.map(client.status, (own) => [own]), client.statusSurvey]
-    const statuses = (yield* Effect.forEach(queries, ask, { concurrency: 2 })).flat()
-    if (statuses.every(({ restartRisks }) => restartRisks === undefined)) return []
-    const findings = Health.ofRestarts({ members: yield* ask(client.members), statuses })
-    return findings.map(({ remedy, text }) => `${text}; ${remedy}`)
-  })
+): Effect.Effect<Health.Answers, E> =>
+  Effect.map(
+    Effect.all(
+      [
+        ask(client.members),
+        ask(Effect.map(client.status, (own) => [own])),
+        ask(client.statusSurvey)
+      ],
+      { concurrency: 3 }
+    ),
+    ([members, own, others]) => ({ members, statuses: [...own, ...others] })
+  )

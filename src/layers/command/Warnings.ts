@@ -23,15 +23,19 @@ export const print = (
 
 /** Warns of each member that would not survive its restart. */
 export const ofRestarts = (client: Client): Effect.Effect<void> =>
-  Effect.flatMap(RestartFindings.warningsOf(client), (warnings) => print(warnings))
+  Effect.flatMap(RestartFindings.survey(client), (answers) =>
+    print(RestartFindings.linesOf(answers))
+  )
 
 /** Warns before a single step of an encryption, where `encryption enable` would refuse. */
 export const beforeStep = Effect.fnUntraced(function* (client: Client): Effect.fn.Return<void> {
-  // The step itself reports a node that fails, so the measurement is not retried.
-  const ofQuotas = Effect.match(RoomCheck.measure({ ...client, deadlineMillis: 0 }), {
-    onSuccess: RoomCheck.quotaWarningsOf,
-    onFailure: () => []
+  const answers = yield* RestartFindings.survey(client)
+  yield* print(RestartFindings.linesOf(answers))
+  // A measurement reads every row, so a cluster without a quota is spared it.
+  if (answers.statuses.every(({ quotaBytes }) => quotaBytes === undefined)) return
+  const warnings = yield* Effect.match(Progress.untilAnswered(RoomCheck.measure(client)), {
+    onSuccess: RoomCheck.warningsOf,
+    onFailure: ({ message }) => [`the quota was not checked: ${message}`]
   })
-  const checks = Effect.all([RestartFindings.warningsOf(client), ofQuotas], { concurrency: 2 })
-  yield* print((yield* Progress.untilAnswered(checks)).flat())
+  yield* print(warnings)
 })

@@ -161,6 +161,6 @@ it.effect.each([
         restartRisks: [{ reason: "kek", detail: "x" }]
       })
       const client = { status, statusSurvey, members: Effect.succeed([]) }
-      expect(yield* RestartFindings.warningsOf(client)).toEqual([finding])
+      expect(RestartFindings.linesOf(yield* RestartFindings.survey(client))).toEqual([finding])
     })
 )
