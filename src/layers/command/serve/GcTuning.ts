@@ -6,10 +6,11 @@
  *
  * This module relaxes the two V8 limits that trigger those collections. The first limit lets a small heap
  * grow only a little between collections. To save memory, that limit is relaxed only while the heap is small.
- * The second limit applies to buffers, of which a busy leader allocates 64 MiB in half a second.
+ * The second limit applies to buffers, of which a busy leader allocates 64 MiB in half a second. The module
+ * also caps the young generation, which would otherwise hold over 100 MiB of garbage.
  * Proof: `GcTuning.test.ts`; docs/reference/performance.md has the measurements.
  */
-import { getHeapStatistics, setFlagsFromString } from "node:v8"
+import { getHeapSpaceStatistics, getHeapStatistics, setFlagsFromString } from "node:v8"
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
 import * as Limits from "../../../domain/Limits.ts"
@@ -24,21 +25,35 @@ const smallBytesMax = 512 * Limits.mebibyte
  */
 const countsBuffers = Number.parseInt(process.versions.v8, 10) >= 13
 
-/** Returns how far the heap may grow, in percent of the live data. 0 leaves the choice to V8. */
-export const growthPercentOf = (heapBytes: number): number => (heapBytes < smallBytesMax ? 300 : 0)
+/** Where buffers count as live data, a smaller percentage leaves enough room between collections. */
+const smallPercent = countsBuffers ? 100 : 300
 
-/** Sets V8's flags for the whole process, and updates them whenever the heap size crosses `smallBytesMax`. */
+/** Returns how far the heap may grow, in percent of the live data. 0 leaves the choice to V8. */
+export const growthPercentOf = (heapBytes: number): number =>
+  heapBytes < smallBytesMax ? smallPercent : 0
+
+/** A half of the young generation doubles only up to this capacity, and so ends at about 16 MiB. */
+const doublingBytesMax = 12 * Limits.mebibyte
+
+/** V8 reads the maximum size of the young generation only at startup, but reads this factor at each growth. */
+function youngGrowthFactor(): number {
+  const young = getHeapSpaceStatistics().find(({ space_name }) => space_name === "new_space")
+  return young && young.space_used_size + young.space_available_size > doublingBytesMax ? 1 : 2
+}
+
+/** Sets V8's flags for the whole process, and updates them as the heap grows and shrinks. */
 export const ofProcess: Effect.Effect<void, never, Scope.Scope> = Effect.gen(function* () {
   if (countsBuffers) setFlagsFromString("--external-memory-accounted-in-global-limit")
   // Make V8 free buffers on the main thread. Freeing them on a background thread would slow down the main
   // thread's allocations. This setting halves the time that encryption takes.
   setFlagsFromString("--no-concurrent-array-buffer-sweeping")
-  let currentPercent: number | undefined
+  let currentFlags: string | undefined
   const adjustGrowth = Effect.sync(() => {
     const percent = growthPercentOf(getHeapStatistics().used_heap_size)
-    if (percent === currentPercent) return
-    currentPercent = percent
-    setFlagsFromString(`--heap-growing-percent=${percent}`)
+    const flags = `--heap-growing-percent=${percent} --semi-space-growth-factor=${youngGrowthFactor()}`
+    if (flags === currentFlags) return
+    currentFlags = flags
+    setFlagsFromString(flags)
   })
   yield* adjustGrowth
   yield* Periodic.every("heap tuning", 1_000, adjustGrowth)
