@@ -35,7 +35,7 @@ export const growthPercentOf = (heapBytes: number): number =>
 /** A half of the young generation doubles only up to this capacity, and so ends at about 16 MiB. */
 const doublingBytesMax = 12 * Limits.mebibyte
 
-/** V8 reads the maximum size of the young generation only at startup, but reads this factor at each growth. */
+/** V8 reads the young generation's maximum only at startup, but this factor at each growth. */
 function youngGrowthFactor(): number {
   const young = getHeapSpaceStatistics().find(({ space_name }) => space_name === "new_space")
   return young && young.space_used_size + young.space_available_size > doublingBytesMax ? 1 : 2
