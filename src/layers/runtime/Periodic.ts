@@ -40,15 +40,18 @@ export const WatchMillis: Context.Reference<number> = Context.Reference("sealog/
   defaultValue: () => 2_000
 })
 
-/** Repeats a look at real files. It follows real time even on a test clock, and keeps no process alive. */
+/** Repeats a look at real files, in real time. */
 export const watch = <R>(name: string, task: Task<R>): Forked<R> =>
-  Effect.flatMap(WatchMillis, (millis) => {
-    const pause = Effect.callback<void>((resume) => {
-      const timer = setTimeout(() => resume(Effect.void), millis).unref()
-      return Effect.sync(() => clearTimeout(timer))
-    })
-    return forever(name, Effect.andThen(pause, task))
+  Effect.flatMap(WatchMillis, (millis) => inRealTime(name, millis, task))
+
+/** Like {@link every}, but follows real time even on a test clock, and keeps no process alive. */
+export function inRealTime<R>(name: string, millis: number, task: Task<R>): Forked<R> {
+  const pause = Effect.callback<void>((resume) => {
+    const timer = setTimeout(() => resume(Effect.void), millis).unref()
+    return Effect.sync(() => clearTimeout(timer))
   })
+  return forever(name, Effect.andThen(pause, task))
+}
 
 /** Forks a task that the node cannot serve without. A defect halts the node, so no request may cause one. */
 export const forkVital = <R>(name: string, task: Task<R>): Forked<R | TaskHalt> =>
