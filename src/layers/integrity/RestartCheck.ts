@@ -14,6 +14,7 @@ import { Sidecar } from "../../services/engine/Sidecar.ts"
 import { NodeIdentity } from "../../services/storage/NodeIdentity.ts"
 import { noFiles, OpenFiles } from "../../services/storage/OpenFiles.ts"
 import { Telemetry } from "../../services/telemetry/Telemetry.ts"
+import * as FileWatch from "../runtime/FileWatch.ts"
 import * as Periodic from "../runtime/Periodic.ts"
 
 const taskName = "restart check"
@@ -38,21 +39,19 @@ const watchKek = Effect.gen(function* () {
   const sidecar = yield* Sidecar
   const telemetry = yield* Telemetry
   const sealing = Option.getOrUndefined(yield* Effect.serviceOption(NodeIdentity))?.sealing
-  let hasWarned = false
-  const check = Effect.gen(function* () {
+  const warn = (detail: string): void => telemetry.report({ _tag: "KekFileUnreadable", detail })
+  const check = Effect.fnUntraced(function* (setProblem: (problem: string | undefined) => void) {
     const { keys } = sidecar.state()
     const verdict = yield* checkSource(keys)
     if (verdict === undefined) return
     const { mismatch, problem } = verdict
-    if (problem !== undefined && !hasWarned)
-      telemetry.report({ _tag: "KekFileUnreadable", detail: problem })
-    hasWarned = problem !== undefined
+    setProblem(problem)
     const isEnding = mismatch === undefined && telemetry.counters.restartRisks.has("kek")
     // A start opens `NODE-KEY` too, which gets a new slot later than the data keys.
     if (isEnding && keys[0] && sealing?.isSealedFor(keys[0].wrapped) === false) return
     publish(telemetry, "kek", mismatch)
   })
-  yield* Periodic.watch(taskName, check)
+  yield* FileWatch.fork(taskName, warn, check)
 })
 
 /** Logs only the beginning and the end of a finding. */
