@@ -57,12 +57,18 @@ export const read = <A, Reason>(
     Effect.fromResult
   )
 
+let readCount = 0
+
+/** Whether a read is running in this process. An interrupted read runs on, and may hang with its mount. */
+export const isReading = (): boolean => readCount > 0
+
 async function contentOf<A, Reason>(
   path: string,
   bytesMax: number,
   decode: (content: Buffer) => Result.Result<A, Unusable<Reason>>,
   { isPublic = false }: Options
 ): Promise<Result.Result<Content<A>, Unusable<Reason>>> {
+  readCount += 1
   try {
     // Without O_NONBLOCK, opening a named pipe would block until a writer opens it.
     const file = await open(path, constants.O_RDONLY | constants.O_NONBLOCK)
@@ -82,5 +88,7 @@ async function contentOf<A, Reason>(
   } catch (error) {
     const isMissing = ErrorCode.of(error) === "ENOENT"
     return Result.fail({ reason: isMissing ? "missing" : "unreadable" })
+  } finally {
+    readCount -= 1
   }
 }

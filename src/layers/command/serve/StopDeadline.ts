@@ -1,37 +1,65 @@
 /**
  * Forces the process to exit if its shutdown takes too long (SPEC §9).
  *
- * A stop signal must always end the process, even if a fibre cannot be interrupted.
+ * A stop signal must always end the process, even if a fibre cannot be interrupted, or a read hangs.
  * Proof: `test/layers/command/serve/StopDeadline.test.ts`.
  */
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
+import * as SecretFile from "../../encryption/SecretFile.ts"
+import * as UrgentWarning from "../../runtime/UrgentWarning.ts"
 import * as Output from "../Output.ts"
 
 const signals = ["SIGTERM", "SIGINT"] as const
+
+/** A read gets a second to return after the node has closed. */
+const pollMillis = 20
+const pollsMax = 50
 
 /**
  * While the scope is open, the first stop signal starts a timer. If the node is still running after `millis`,
  * the process exits without cleanup and with code 0. This is safe because every acknowledged write is already
  * on disk.
+ *
+ * `process.exit` waits for Node's threads. So while a read hangs, the process ends by the signal instead.
  */
-export const ofProcess = (millis: number): Effect.Effect<void, never, Scope.Scope> =>
-  Effect.asVoid(
-    Effect.acquireRelease(
-      Effect.map(Output.logger, (log) => {
-        let timer: NodeJS.Timeout | undefined
-        const onSignal = () => {
-          timer ??= setTimeout(() => {
-            log(`the node did not stop within ${millis} ms; forcing it to exit`)
-            process.exit(0)
-          }, millis)
-        }
-        for (const signal of signals) process.on(signal, onSignal)
-        return () => {
-          clearTimeout(timer)
-          for (const signal of signals) process.off(signal, onSignal)
-        }
-      }),
-      (disarm) => Effect.sync(disarm)
-    )
+export const ofProcess = Effect.fnUntraced(function* (
+  millis: number
+): Effect.fn.Return<void, never, Scope.Scope> {
+  const log = yield* Output.logger
+  let stop: { readonly signal: NodeJS.Signals; readonly timer: NodeJS.Timeout } | undefined
+  const onSignal = (signal: NodeJS.Signals): void => {
+    const force = (): void => {
+      log(`the node did not stop within ${millis} ms; forcing it to exit`)
+      if (SecretFile.isReading()) endBy(signal)
+      process.exit(0)
+    }
+    stop ??= { signal, timer: setTimeout(force, millis) }
+  }
+  yield* Effect.addFinalizer(
+    Effect.fnUntraced(function* () {
+      if (yield* hasHangingRead) {
+        const end = stop ? `by ${stop.signal}` : "when the read returns, or by a signal"
+        yield* UrgentWarning.log(
+          `the node is closed, but a read of its KEK or certificate file hangs; the process ends ${end}`
+        )
+        if (stop !== undefined) endBy(stop.signal)
+      }
+      clearTimeout(stop?.timer)
+      for (const signal of signals) process.off(signal, onSignal)
+    })
   )
+  for (const signal of signals) process.on(signal, onSignal)
+}, Effect.uninterruptible)
+
+const hasHangingRead: Effect.Effect<boolean> = Effect.gen(function* () {
+  for (let polls = 0; polls < pollsMax && SecretFile.isReading(); polls++)
+    yield* Effect.sleep(pollMillis)
+  return SecretFile.isReading()
+})
+
+/** Returns only in the first process of a container, which the kernel shields from its own signals. */
+function endBy(signal: NodeJS.Signals): void {
+  process.removeAllListeners(signal)
+  process.kill(process.pid, signal)
+}
