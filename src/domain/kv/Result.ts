@@ -117,7 +117,8 @@ export function decode(bytes: Uint8Array): Decoded<KvResult> {
   }
 }
 
-function bytesOf(result: KvResult): number {
+/** Returns the size of the encoded result. */
+export function bytesOf(result: KvResult): number {
   switch (result._tag) {
     case "Written":
       return 9

@@ -17,6 +17,7 @@ import * as Limits from "../../domain/Limits.ts"
 import type { StoredValue } from "../../domain/machine/ValueStore.ts"
 import { UpgradeUnfinished } from "../../domain/watch/Errors.ts"
 import { KvStore, type Room } from "../../services/requests/KvStore.ts"
+import * as OwnResults from "../decorators/OwnResults.ts"
 import { unlessRefused } from "../decorators/WriteMethods.ts"
 import * as Connection from "../wire/Connection.ts"
 import * as ReadPayloads from "../wire/ReadPayloads.ts"
@@ -74,9 +75,13 @@ const make = Effect.gen(function* () {
         ? unlessRefused(Command.txnRefusalOf(txn), () =>
             retryRead(call("KvTxn", { compares, onSuccess, onFailure }))
           )
-        : Effect.mapError(writes.txn(options), ClientFailure.ofWrite)
+        : Effect.mapError(Effect.map(writes.txn(options), OwnResults.ofTxn), ClientFailure.ofWrite)
     },
-    txnExpiring: (options) => Effect.mapError(writes.txnExpiring(options), ClientFailure.ofWrite),
+    txnExpiring: (options) =>
+      Effect.mapError(
+        Effect.map(writes.txnExpiring(options), OwnResults.ofTxn),
+        ClientFailure.ofWrite
+      ),
     raiseRevision: raiseRevisionBy(call, { deadlineMillis }),
     openSession: (sessionId) =>
       Idempotent.ask(

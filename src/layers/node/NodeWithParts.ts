@@ -10,6 +10,7 @@ import * as Layer from "effect/Layer"
 import type { StateMachine } from "../../services/requests/StateMachine.ts"
 import * as AdmissionAlone from "../admission/AdmissionAlone.ts"
 import * as SoleNodeKey from "../cleanup/SoleNodeKey.ts"
+import * as OwnResults from "../decorators/OwnResults.ts"
 import * as TransportNone from "../peer/TransportNone.ts"
 import * as NodeIdentityFile from "../storage/NodeIdentityFile.ts"
 import * as NodeIdentityMemory from "../storage/NodeIdentityMemory.ts"
@@ -93,7 +94,7 @@ export const layerKvWithMachineMemory = (
  * @deprecated Meant only for Sealog itself. Use {@link layer}.
  */
 export const own = <Need>(options: Pick<Options, "nodeName">, log: Node.LogParts<Need>) =>
-  ProgramNode.withoutServer(MachineKind.custom, options, log)
+  OwnResults.ofNode(ProgramNode.withoutServer(MachineKind.custom, options, log))
 
 /**
  * Like the function {@link own}, but the state machine is the key-value store.
@@ -101,7 +102,7 @@ export const own = <Need>(options: Pick<Options, "nodeName">, log: Node.LogParts
  * @deprecated Meant only for Sealog itself. Use {@link layerKv}.
  */
 export const ownKv = <Need>(options: Pick<Options, "nodeName">, log: Node.LogParts<Need>) =>
-  ProgramNode.withoutServer(MachineKind.kv, options, log)
+  OwnResults.ofNode(ProgramNode.withoutServer(MachineKind.kv, options, log))
 
 /**
  * The transport and the admission of a node that is the only voter and has no peers.

@@ -1,0 +1,130 @@
+/**
+ * Makes each result the property of the program that receives it: the program may change it or pass it on.
+ *
+ * Inside a node, small values are views of Node's buffer pool, and all watchers share one set of changes.
+ * The node's own server needs no copies, so it must not see these wrappers.
+ * Proof: `test/layers/node/GoodGuest.test.ts`.
+ */
+import * as Context from "effect/Context"
+import * as Effect from "effect/Effect"
+import * as Layer from "effect/Layer"
+import * as Stream from "effect/Stream"
+import type { LostKeys } from "../../domain/kv/LostKeys.ts"
+import * as KvResult from "../../domain/kv/Result.ts"
+import * as Value from "../../domain/kv/Value.ts"
+import * as RowChecksum from "../../domain/names/RowChecksum.ts"
+import type { Change, ChangeSet } from "../../domain/watch/Change.ts"
+import { KvStore, type RangePage } from "../../services/requests/KvStore.ts"
+import { Replica } from "../../services/requests/Replica.ts"
+import { Watch } from "../../services/requests/Watch.ts"
+
+type TxnDone = Omit<KvResult.TxnDone, "_tag">
+
+/** Wraps the services of an assembled node. A node with its own state machine has only `Replica`. */
+export const ofNode = <A, E, R>(node: Layer.Layer<A, E, R>): Layer.Layer<A, E, R> =>
+  Layer.flatMap(node, (services) =>
+    Layer.succeedContext(
+      services.pipe(wrapping(KvStore, kvStore), wrapping(Watch, watch), wrapping(Replica, replica))
+    )
+  )
+
+const wrapping =
+  <Id, Service>(key: Context.Key<Id, Service>, wrap: (service: Service) => Service) =>
+  <A>(services: Context.Context<A>): Context.Context<A> => {
+    const service = Context.getOrUndefined(services, key)
+    return service === undefined ? services : Context.add(services, key, wrap(service))
+  }
+
+const kvStore = (store: KvStore["Service"]): KvStore["Service"] => ({
+  ...store,
+  get: (key, options) =>
+    Effect.map(
+      store.get(key, options),
+      (found) => found && { ...found, value: ofRow(found.value) }
+    ),
+  range: (options) => Effect.map(store.range(options), ofPage),
+  txn: (options) => Effect.map(store.txn(options), options?.session ? ofTxn : ofUnkeptTxn),
+  ...(store.txnExpiring && {
+    txnExpiring: (options) => Effect.map(store.txnExpiring!(options), ofTxn)
+  })
+})
+
+const watch = (service: Watch["Service"]): Watch["Service"] => ({
+  ...service,
+  changes: (options) => Stream.map(service.changes(options), ofChangeSet)
+})
+
+const replica = (service: Replica["Service"]): Replica["Service"] => ({
+  ...service,
+  propose: (...request) => Effect.map(service.propose(...request), ofAnswer),
+  proposeOnce: (...request) => Effect.map(service.proposeOnce(...request), ofAnswer),
+  read: (...query) => Effect.map(service.read(...query), ofAnswer)
+})
+
+/** Keeps the class, because programs call `toString` on a `Buffer`. */
+function copyOf(bytes: Uint8Array): Uint8Array {
+  if (!Buffer.isBuffer(bytes)) return new Uint8Array(bytes)
+  const copy = Buffer.allocUnsafeSlow(bytes.length)
+  copy.set(bytes)
+  return copy
+}
+
+/** A state machine without type checking may answer with something other than bytes. */
+const ofAnswer = (answer: Uint8Array): Uint8Array =>
+  answer instanceof Uint8Array ? copyOf(answer) : answer
+
+/** V8 keeps arrays up to this size on its heap, where a copy costs less than a look at `buffer`. */
+const heapBytesMax = 64
+const rowOverheadBytesMax = Value.headerBytesMax + RowChecksum.overheadBytes
+
+/** Every read copies or decrypts its rows. So a value whose buffer holds only its row needs no copy. */
+const ofRow = (value: Uint8Array): Uint8Array =>
+  value.length > heapBytesMax && value.buffer.byteLength - value.length <= rowOverheadBytesMax
+    ? value
+    : copyOf(value)
+
+const ofPage = (page: RangePage): RangePage => ({
+  ...page,
+  entries: page.entries.map((entry) => ({
+    ...entry,
+    key: copyOf(entry.key),
+    value: ofRow(entry.value)
+  })),
+  ...(page.continuation && { continuation: copyOf(page.continuation) }),
+  ...(page.lost && { lost: page.lost.map(ofLost) })
+})
+
+const ofLost = ({ after, before, key }: LostKeys): LostKeys => ({
+  ...(key && { key: copyOf(key) }),
+  ...(after && { after: copyOf(after) }),
+  ...(before && { before: copyOf(before) })
+})
+
+/** Always copies, because a session keeps the result for a retry, and a frame holds several results. */
+export const ofTxn = (done: TxnDone): TxnDone => ({
+  ...done,
+  results: done.results.map(ofKeyResult)
+})
+
+/** Without the caller's session, no other call can receive this result. A large one has its own buffer. */
+function ofUnkeptTxn(done: TxnDone): TxnDone {
+  const size = KvResult.bytesOf({ _tag: "TxnDone", ...done })
+  const isOwn = (result: KvResult.KeyResult): boolean =>
+    result._tag !== "Found" || result.found.value.buffer.byteLength === size
+  return done.results.every(isOwn) ? done : ofTxn(done)
+}
+
+const ofKeyResult = (result: KvResult.KeyResult): KvResult.KeyResult =>
+  result._tag === "Found"
+    ? { ...result, found: { ...result.found, value: copyOf(result.found.value) } }
+    : result
+
+const ofChangeSet = ({ changes, revision }: ChangeSet): ChangeSet => ({
+  revision,
+  changes: changes.map(ofChange)
+})
+
+const ofChange = (change: Change): Change =>
+  change._tag === "Put"
+    ? { ...change, key: copyOf(change.key), value: copyOf(change.value) }
+    : { ...change, key: copyOf(change.key) }
