@@ -1,7 +1,7 @@
 /** Runs the machine's Chromium in headless mode. */
 import { existsSync } from "node:fs"
 import * as Effect from "effect/Effect"
-import { chromium } from "playwright-core"
+import { chromium, type Page } from "playwright-core"
 import { hangMillis } from "../../scripts/processes/HangGuard.ts"
 
 const path = "/usr/bin/chromium"
@@ -27,3 +27,19 @@ export const open = Effect.fnUntraced(function* (size: { width: number; height: 
     return page
   })
 })
+
+/** The words that begin on one line of the page and end on another. */
+export const brokenWordsOf = (page: Page): Promise<ReadonlyArray<string>> =>
+  page.evaluate(`{
+    const words = []
+    const texts = document.createTreeWalker(document.body, NodeFilter.SHOW_TEXT)
+    while (texts.nextNode()) {
+      for (const { 0: word, index } of texts.currentNode.data.matchAll(/[a-z0-9]+/gi)) {
+        const range = new Range()
+        range.setStart(texts.currentNode, index)
+        range.setEnd(texts.currentNode, index + word.length)
+        if (new Set([...range.getClientRects()].map(({ top }) => top)).size > 1) words.push(word)
+      }
+    }
+    words
+  }`)
