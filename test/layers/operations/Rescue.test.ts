@@ -137,24 +137,38 @@ const childCountOf = Effect.fnUntraced(function* (directory: string) {
   return (yield* recovery.end).stderr.match(/^CHILD_PROCESS \d+: spawn/gm)!.length
 })
 
-// Rows have random ids, so the layout and the number of processes differ between prepared files.
+/** Cuts off the last four leaves of keys, or fewer if `meta` lies behind them. */
+function truncate(state: string): { readonly keptBytes: number; readonly leafCount: number } {
+  const pages = pagesInUse(fs.readFileSync(state), 8192)
+  const highestOf = (pattern: RegExp) =>
+    pages
+      .flatMap(({ number, what }) => (pattern.test(what) ? number : []))
+      .toSorted((a, b) => b - a)
+  const leaves = highestOf(/^leaf of kv$/)
+  // Only a readable `meta` shows that the rows have checksums.
+  const keptBytes = 8192 * Math.max(leaves[3]!, highestOf(/of (meta|the list of tables)$/)[0]! + 1)
+  fs.truncateSync(state, keptBytes)
+  return { keptBytes, leafCount: leaves.length }
+}
+
+it.live(
+  "`recover` reads a truncated plaintext state file with fewer child processes than one per LMDB leaf page",
+  () =>
+    Effect.gen(function* () {
+      const { directory, state } = yield* setUp(false)
+      const { leafCount } = truncate(state)
+      expect(yield* childCountOf(directory)).toBeLessThan(leafCount)
+    })
+)
+
+// Encrypted rows have random ids, so the layout and the number of processes differ between prepared files.
 it.live(
   "`recover` needs no more child processes for a truncated state file than for the same file with zeroed pages",
   () =>
     Effect.gen(function* () {
       const [truncated, zeroed] = [yield* setUp(true), yield* setUp(true)]
-      const file = fs.readFileSync(zeroed.state)
-      const highestOf = (pattern: RegExp) =>
-        pagesInUse(file, 8192)
-          .flatMap(({ number, what }) => (pattern.test(what) ? number : []))
-          .toSorted((a, b) => b - a)
-      // Only a readable `meta` shows that the rows have checksums.
-      const keptCount = Math.max(
-        highestOf(/^leaf of kv$/)[3]!,
-        highestOf(/of (meta|the list of tables)$/)[0]! + 1
-      )
-      fs.truncateSync(truncated.state, 8192 * keptCount)
-      fs.writeFileSync(zeroed.state, file.fill(0, 8192 * keptCount))
+      const { keptBytes } = truncate(truncated.state)
+      fs.writeFileSync(zeroed.state, fs.readFileSync(zeroed.state).fill(0, keptBytes))
       expect(yield* childCountOf(truncated.directory)).toBeLessThanOrEqual(
         yield* childCountOf(zeroed.directory)
       )
