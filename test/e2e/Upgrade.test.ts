@@ -3,6 +3,7 @@ import { readFileSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
+import * as Fiber from "effect/Fiber"
 import * as Redacted from "effect/Redacted"
 import { answered } from "../../scripts/processes/Asking.ts"
 import * as NodeProcess from "../../scripts/processes/NodeProcess.ts"
@@ -10,6 +11,7 @@ import * as ReleasedPrograms from "../../scripts/processes/ReleasedPrograms.ts"
 import * as SessionWriters from "../../scripts/processes/SessionWriters.ts"
 import * as AccessFile from "../../src/domain/access/AccessFile.ts"
 import * as Endpoint from "../../src/domain/Endpoint.ts"
+import type { LeaseId } from "../../src/domain/Ids.ts"
 import * as Limits from "../../src/domain/Limits.ts"
 import * as Level from "../../src/domain/level/Level.ts"
 import * as RpcIdempotent from "../../src/layers/client/Idempotent.ts"
@@ -314,23 +316,24 @@ const foundSealed = Effect.fnUntraced(function* (program: string) {
   const file = AccessFile.parse(Buffer.from(content))!
 
   const asApp = ["--access", path, "--json"]
-  const [{ leaseId }] = yield* Effect.all(
-    [
-      run("lease", "grant", "20", ...asApp),
-      run("kv", "put", "large", "--file", largeFile, ...asApp),
-      // Keep changes from now on, so that the watcher misses none, whenever it starts.
-      run("kv", "history", ...asApp)
-    ],
-    { concurrency: "unbounded" }
-  )
+  yield* run("kv", "put", "large", "--file", largeFile, ...asApp)
+  // Keep changes from now on, so that the watcher misses none, whenever it starts.
+  yield* run("kv", "history", ...asApp)
+  const client = yield* RpcClientSocket.connect(cluster.endpoints, { credentials: file })
+  const { leaseId } = yield* run("lease", "grant", "20", ...asApp)
+  // On a busy machine, starting the next two processes can take longer than the lease lives.
+  const renew = RpcIdempotent.ask(client.call("LeaseKeepAlive", { leaseId }))
+  yield* renew
+  const renewing = yield* Effect.forkScoped(Effect.forever(Effect.delay(renew, "1 second")))
   const { revision } = yield* run("kv", "put", leasedKey, "1", "--lease", leaseId, ...asApp)
   const keeper = yield* NodeProcess.start(["lease", "keep", leaseId, ...asApp], { program })
   const watch = ["kv", "watch", leasedKey, "--revision", `${revision}`, ...asApp]
   const watcher = yield* NodeProcess.start(watch, { program })
   yield* Effect.all([keeper.firstLine, watcher.firstLine])
+  yield* Fiber.interrupt(renewing)
   return {
     access: { path, file, content: Redacted.make(content) },
-    client: yield* RpcClientSocket.connect(cluster.endpoints, { credentials: file }),
+    client,
     cluster,
     keeper,
     level,
@@ -345,7 +348,7 @@ const foundSealed = Effect.fnUntraced(function* (program: string) {
 
 /** The answer fields that these tests use. Each command returns only some of them. */
 interface Answer {
-  readonly leaseId: string
+  readonly leaseId: LeaseId
   readonly level: number
   readonly revision: number
 }
