@@ -51,7 +51,10 @@ const asInstalled = (text: string): string =>
   text
     .replaceAll(/"\.\.\/\.\.\/src\/index\.[jt]s"/g, '"sealog"')
     .replaceAll(/"\.\.\/\.\.\/src\/(client|cluster|extend|shared)\.[jt]s"/g, '"sealog/$1"')
-    .replaceAll(/\bnode examples\/(\S+)\.ts/g, "node node_modules/sealog/dist/examples/$1.js")
+    .replaceAll(
+      /\bnode (?:scripts\/with-setup\.mjs node )?examples\/(\S+)\.ts/g,
+      "node node_modules/sealog/dist/examples/$1.js"
+    )
 
 /** These examples need a package that Sealog does not install. */
 const notInstalled = /\bexamples\/ledgers\b/

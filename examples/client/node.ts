@@ -1,4 +1,4 @@
-/** The node that `main.ts` starts when it has no cluster: `node examples/client/node.ts DIRECTORY`. */
+/** The node that `main.ts` starts when it has no cluster: `node node.ts DIRECTORY`. */
 import * as NodeRuntime from "@effect/platform-node/NodeRuntime"
 import * as Console from "effect/Console"
 import * as Effect from "effect/Effect"

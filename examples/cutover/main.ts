@@ -1,6 +1,8 @@
 /**
- * Switches the log of a running node from plaintext to ciphertext: `node examples/cutover/main.ts`. To
- * encrypt the older data too, use `NodeProcedures.encryptEverything`.
+ * Switches the log of a running node from plaintext to ciphertext:
+ * `node scripts/with-setup.mjs node examples/cutover/main.ts`.
+ *
+ * To encrypt the older data too, use `NodeProcedures.encryptEverything`.
  */
 import { randomBytes } from "node:crypto"
 import * as NodeFileSystem from "@effect/platform-node/NodeFileSystem"

@@ -1,6 +1,9 @@
 /**
- * A node with two custom parts: `node examples/own-parts/main.ts`. Its data keys come from the program's own
- * key service, and its barrier records each step of a cutover. The other two parts are the defaults.
+ * A node with two custom parts:
+ * `node scripts/with-setup.mjs node examples/own-parts/main.ts`.
+ *
+ * Its data keys come from the program's own key service, and its barrier records each step of a cutover.
+ * The other two parts are the defaults.
  */
 import { randomBytes } from "node:crypto"
 import * as NodeRuntime from "@effect/platform-node/NodeRuntime"
