@@ -1,6 +1,6 @@
 /**
  * Generates traces of the model with Quint, and replays them on the real core. Also selects the few traces
- * with the best coverage for `npm test`.
+ * with the best coverage for `npm run test:all`.
  */
 import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs"
 import { tmpdir } from "node:os"

@@ -16,6 +16,7 @@ import type { Compare, Operation } from "../../../src/domain/kv/Txn.ts"
 import * as Value from "../../../src/domain/kv/Value.ts"
 import * as Limits from "../../../src/domain/Limits.ts"
 import { Counters } from "../../../src/domain/telemetry/Counters.ts"
+import { seedCount } from "../../support/SeedCount.ts"
 import { seededNumbers } from "../../support/SeededNumbers.ts"
 import { allKeys, clusterId, groupId, stateOnDisk, storageKeyId, text } from "../apply/Replica.ts"
 import { drawCommand, KvModel } from "./KvModel.ts"
@@ -95,7 +96,7 @@ for (const { name, plainUntil } of stores) {
   describe(`with the key-value state machine on ${name}`, () => {
     it("every random request returns the same result and revision as a reference model", () => {
       const seen = new Set<string>()
-      for (let seed = 1; seed <= 20; seed++) {
+      for (let seed = 1; seed <= seedCount({ few: 4, all: 20 }); seed++) {
         const numbers = seededNumbers(seed)
         const real = machine({ plainUntil })
         const model = new KvModel()
@@ -123,7 +124,7 @@ for (const { name, plainUntil } of stores) {
     })
 
     it("a paged range read repeats no key and misses no key that exists throughout, despite writes between pages", () => {
-      for (let seed = 1; seed <= 20; seed++) {
+      for (let seed = 1; seed <= seedCount({ few: 4, all: 20 }); seed++) {
         const numbers = seededNumbers(seed)
         const real = machine({ plainUntil })
         const model = new KvModel()

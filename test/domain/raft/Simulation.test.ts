@@ -8,6 +8,7 @@
 import { describe, expect, it } from "vitest"
 import { InvariantViolated } from "../../../src/domain/Invariant.ts"
 import type { PlantedBug } from "../../../src/domain/raft/PlantedBug.ts"
+import { seedCount } from "../../support/SeedCount.ts"
 import { SafetyViolated } from "./support/SafetyChecks.ts"
 import type { DriverBug } from "./support/SimulatedMember.ts"
 import { type Outcome, type Plan, run } from "./support/Simulation.ts"
@@ -31,10 +32,10 @@ const sum = (outcomes: ReadonlyArray<Outcome>, of: keyof Omit<Outcome, "trace">)
 
 describe("a simulated Raft cluster", () => {
   const groups = [
-    { voters: 1, spares: 0, seeds: 40, steps: 1500 },
-    { voters: 3, spares: 0, seeds: 120, steps: 2500 },
-    { voters: 5, spares: 0, seeds: 80, steps: 4000 },
-    { voters: 3, spares: 3, seeds: 150, steps: 3000 }
+    { voters: 1, spares: 0, seeds: seedCount({ few: 8, all: 40 }), steps: 1500 },
+    { voters: 3, spares: 0, seeds: seedCount({ few: 12, all: 120 }), steps: 2500 },
+    { voters: 5, spares: 0, seeds: seedCount({ few: 20, all: 80 }), steps: 4000 },
+    { voters: 3, spares: 3, seeds: seedCount({ few: 15, all: 150 }), steps: 3000 }
   ]
   it.each(groups)(
     "keeps Raft's safety invariants under random faults, and makes progress afterwards: $voters voters, $spares nodes that may join",
