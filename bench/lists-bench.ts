@@ -24,6 +24,7 @@ import * as Own from "../src/index.ts"
 interface Options {
   readonly keyCount: number
   readonly valueBytes: number
+  readonly isInMemory: boolean
   readonly beginSealed: boolean
 }
 
@@ -69,7 +70,7 @@ const singleReads: ReadonlyArray<Read> = [
 
 /** Fills a node and restarts it, so that every key comes from the file. */
 const open = Effect.fnUntraced(function* (build: typeof Own, options: Options) {
-  const { beginSealed, keyCount, valueBytes } = options
+  const { beginSealed, isInMemory, keyCount, valueBytes } = options
   const value = Buffer.alloc(valueBytes, 0x5a)
   const root = yield* Effect.acquireRelease(
     Effect.sync(() => mkdtempSync(join(tmpdir(), "sealog-lists-"))),
@@ -77,11 +78,11 @@ const open = Effect.fnUntraced(function* (build: typeof Own, options: Options) {
   )
   const [directory, path] = [join(root, "data"), join(root, "kek")]
   writeFileSync(path, randomBytes(32), { mode: 0o600 })
-  const node = build.Sealog.layerKv({
-    directory,
-    nodeName: build.NodeName.make("n1"),
-    beginSealed
-  }).pipe(
+  const common = { nodeName: build.NodeName.make("n1"), beginSealed }
+  const layer = isInMemory
+    ? build.Sealog.layerKvMemory({ ...common, disk: new build.MemoryDisk() })
+    : build.Sealog.layerKv({ ...common, directory })
+  const node = layer.pipe(
     Layer.provide([
       build.KekProviderFile.layer({ path }),
       Layer.succeed(References.MinimumLogLevel, "Error")
@@ -158,6 +159,10 @@ const command = Command.make(
       Flag.withDefault(100),
       Flag.withDescription("The size of each value; at most 100,000")
     ),
+    isInMemory: Flag.Boolean("memory").pipe(
+      Flag.withDefault(false),
+      Flag.withDescription("Use nodes in memory")
+    ),
     beside: Flag.String("beside").pipe(
       Flag.withDescription(
         "The src/index.ts of another version, which must resolve to the same node_modules"
@@ -165,11 +170,11 @@ const command = Command.make(
       Flag.optional
     )
   },
-  ({ beside, keys, valueBytes }) => {
+  ({ beside, keys, ...options }) => {
     const keyCount = 1_000 * Math.max(3, Math.ceil(keys / 1_000))
     return Effect.forEach(
       [false, true],
-      (beginSealed) => run({ keyCount, valueBytes, beginSealed }, beside),
+      (beginSealed) => run({ ...options, keyCount, beginSealed }, beside),
       {
         discard: true
       }

@@ -78,21 +78,48 @@ const heapBytesMax = 64
 const rowOverheadBytesMax = Value.headerBytesMax + RowChecksum.overheadBytes
 
 /** Every read copies or decrypts its rows. So a value whose buffer holds only its row needs no copy. */
-const ofRow = (value: Uint8Array): Uint8Array =>
+const hasOwnRow = (value: Uint8Array): boolean =>
   value.length > heapBytesMax && value.buffer.byteLength - value.length <= rowOverheadBytesMax
-    ? value
-    : copyOf(value)
+
+const ofRow = (value: Uint8Array): Uint8Array => (hasOwnRow(value) ? value : copyOf(value))
 
 const ofPage = (page: RangePage): RangePage => ({
   ...page,
-  entries: page.entries.map((entry) => ({
-    ...entry,
-    key: copyOf(entry.key),
-    value: ofRow(entry.value)
-  })),
+  entries: ofEntries(page.entries),
   ...(page.continuation && { continuation: copyOf(page.continuation) }),
   ...(page.lost && { lost: page.lost.map(ofLost) })
 })
+
+/** Limits the memory that a program retains by keeping one value of a page. */
+const blockBytesMax = 64 * 1_024
+
+const isPooled = (value: Uint8Array): boolean =>
+  value.length > heapBytesMax && Buffer.isBuffer(value) && !hasOwnRow(value)
+
+/** Packs the copies of a page's values into blocks, because a buffer for each would halve the rate. */
+function ofEntries(entries: RangePage["entries"]): RangePage["entries"] {
+  let remainingBytes = entries.reduce(
+    (sum, { value }) => sum + (isPooled(value) ? value.length : 0),
+    0
+  )
+  let block = Buffer.alloc(0)
+  let usedBytes = 0
+  const pack = (value: Uint8Array): Uint8Array => {
+    if (usedBytes + value.length > block.length) {
+      block = Buffer.alloc(Math.max(value.length, Math.min(remainingBytes, blockBytesMax)))
+      usedBytes = 0
+    }
+    block.set(value, usedBytes)
+    usedBytes += value.length
+    remainingBytes -= value.length
+    return block.subarray(usedBytes - value.length, usedBytes)
+  }
+  return entries.map((entry) => ({
+    ...entry,
+    key: copyOf(entry.key),
+    value: remainingBytes > 0 && isPooled(entry.value) ? pack(entry.value) : ofRow(entry.value)
+  }))
+}
 
 const ofLost = ({ after, before, key }: LostKeys): LostKeys => ({
   ...(key && { key: copyOf(key) }),

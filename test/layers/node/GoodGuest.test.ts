@@ -294,3 +294,15 @@ it.live("the answers of a program's own state machine belong to the program", ()
     Effect.provide([CounterMachine.layer, kek()])
   )
 )
+
+it.effect("a long page returns the right values, and no small value retains over 64 KiB", () =>
+  Effect.gen(function* () {
+    const values = Array.from({ length: 100 }, (_, at) => Buffer.alloc(37 * at, at))
+    yield* Kv.txn({ onSuccess: values.map((value, at) => KvOperation.put(`${100 + at}`, value)) })
+    const { entries } = yield* (yield* KvStore).range({ span: KvSpan.prefix("1"), limit: 100 })
+    expect(values.filter((value, at) => !value.equals(entries[at]!.value))).toEqual([])
+    expect(Math.max(...entries.map(({ value }) => value.buffer.byteLength))).toBeLessThanOrEqual(
+      65_536
+    )
+  }).pipe(Effect.provide(Layer.provide(kinds[0]!.layer("", false), kek())))
+)
