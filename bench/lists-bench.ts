@@ -38,7 +38,7 @@ interface Side {
 interface Read {
   readonly name: string
   readonly keyCount: number
-  readonly call: (side: Side, key: Uint8Array) => Effect.Effect<number, unknown>
+  readonly call: (side: Side, key: Uint8Array) => Effect.Effect<number, Error>
 }
 
 const span = Own.KvSpan.prefix("event/")
