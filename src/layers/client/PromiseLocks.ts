@@ -56,7 +56,7 @@ export function make(refusal: Effect.Effect<never, Error>): PromiseLocks {
       })
     )
     const start = Effect.sync(() => {
-      const fiber = Effect.runFork(locked)
+      const fiber = Effect.runFork(Effect.tapError(locked, () => abort))
       fibers.set(controller, fiber)
       fiber.addObserver(() => fibers.delete(controller))
       return fiber

@@ -59,6 +59,7 @@ const problems = {
   deadline: "`deadline` must be a finite duration that is not negative, such as 30 seconds",
   endpoint:
     "`endpoints` must be an array of strings, each either HOST:PORT, http://HOST:PORT or the path of a socket",
+  lockTtl: "`lockTtl` must be a duration from 1 second to 30 days; a number counts milliseconds",
   noEndpoint: "the client has no node to connect to; pass `endpoints` or `access`"
 } as const
 
@@ -96,7 +97,7 @@ const decodeOptions = Effect.fnUntraced(function* ({
   const unknownNames = Object.keys(others).join(", ")
   if (unknownNames !== "") {
     yield* Effect.logWarning(
-      `the client ignores unknown options: ${unknownNames}; the valid options are endpoints, access and deadline`
+      `the client ignores unknown options: ${unknownNames}; the valid options are endpoints, access and deadline, and for connect also lockTtl`
     )
   }
   if (access !== undefined && !Redacted.isRedacted(access)) return yield* invalid("access")

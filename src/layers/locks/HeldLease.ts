@@ -12,7 +12,7 @@ import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import { LeaseId } from "../../domain/Ids.ts"
 import * as Limits from "../../domain/Limits.ts"
-import { LeaseTimeOutOfRange, LeaseUnknown } from "../../domain/lease/Errors.ts"
+import { LeaseTimeOutOfRange } from "../../domain/lease/Errors.ts"
 import { Leases } from "../../services/requests/Leases.ts"
 import * as MonotonicClock from "../runtime/MonotonicClock.ts"
 
@@ -91,7 +91,7 @@ export const make = Effect.fnUntraced(function* (
       yield* pause(lifeMillis / timesPerLife)
       return true
     }
-    if (answer.value.failure instanceof LeaseUnknown) return false
+    if (answer.value.failure._tag === "LeaseUnknown") return false
     yield* pause(pauseMillis)
     return true
   })

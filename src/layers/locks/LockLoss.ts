@@ -17,23 +17,29 @@ class Reason extends Context.Service<Reason, LockLost>()("sealog/LockLoss/Reason
 
 /**
  * Watches a held lock. If the lock is lost, logs the loss, interrupts the fiber that took the lock, and adds
- * `LockLost` to the exit of the scope.
+ * `LockLost` to the exit of the scope. `isKept` finds a loss that a blocked thread has hidden until the end.
  */
 export const report = Effect.fnUntraced(function* (
   name: string,
-  { fencing, lost }: Required<Held>
+  { fencing, lost }: Required<Held>,
+  isKept: Effect.Effect<boolean>
 ) {
   const taker = yield* Effect.withFiber(Effect.succeed)
   let loss: LockLost | undefined
   let isNotified = false
-  yield* Effect.addFinalizer((exit) =>
-    loss !== undefined && (!isNotified || isCausedBy(exit, loss)) ? Effect.die(loss) : Effect.void
+  const recordLoss = Effect.suspend(() => {
+    loss = new LockLost({ name })
+    const fields = { event: "LockLost", lock: name, fencing }
+    return Effect.as(Effect.annotateLogs(Effect.logError(loss.message), fields), loss)
+  })
+  yield* Effect.addFinalizer(
+    Effect.fnUntraced(function* (exit) {
+      if (loss === undefined && Exit.isSuccess(exit) && !(yield* isKept)) yield* recordLoss
+      if (loss !== undefined && (!isNotified || isCausedBy(exit, loss))) yield* Effect.die(loss)
+    })
   )
   const notify = Effect.gen(function* () {
-    const reason = new LockLost({ name })
-    loss = reason
-    const fields = { event: "LockLost", lock: name, fencing }
-    yield* Effect.annotateLogs(Effect.logError(reason.message), fields)
+    const reason = yield* recordLoss
     isNotified ||= taker.pollUnsafe() === undefined
     taker.interruptUnsafe(undefined, Context.make(Reason, reason))
   })

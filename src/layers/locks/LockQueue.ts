@@ -7,7 +7,7 @@
  * keys of all waiters still ahead. This is true even of a stale read.
  *
  * At most one waiter is at the front. A waiter with no predecessor always reaches the front.
- * Proof: `test/layers/locks/Locks.test.ts`, the simulator.
+ * Proof: `test/layers/locks/Locks.test.ts`, `BlockedHolder.test.ts`, the simulator.
  */
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
@@ -21,13 +21,14 @@ import type { LeaseId, Revision } from "../../domain/Ids.ts"
 import { KeyEmpty } from "../../domain/kv/Errors.ts"
 import * as Span from "../../domain/kv/Span.ts"
 import * as Limits from "../../domain/Limits.ts"
-import { LeaseUnknown, LockLost } from "../../domain/lease/Errors.ts"
+import { LockLost } from "../../domain/lease/Errors.ts"
 import * as WaiterKey from "../../domain/lease/WaiterKey.ts"
 import type { KeyedValue } from "../../domain/machine/ValueStore.ts"
 import type { Held, LockFailure } from "../../services/locks/Locks.ts"
 import { KvStore } from "../../services/requests/KvStore.ts"
 import { Watch, type WatchFailure } from "../../services/requests/Watch.ts"
 import * as OutageRetry from "../runtime/OutageRetry.ts"
+import * as RunningClock from "../runtime/RunningClock.ts"
 import * as HeldLease from "./HeldLease.ts"
 import * as SharedLease from "./SharedLease.ts"
 
@@ -43,6 +44,8 @@ interface Place extends Pick<Held, "fencing"> {
   readonly release: () => void
   /** Completes when this waiter leaves the line. The value is true if the waiter had reached the front. */
   readonly departure: Deferred.Deferred<boolean>
+  /** Whether the place has lasted until now. It reads the store only if the lease may have ended. */
+  readonly isKept: Effect.Effect<boolean>
   isFirst: boolean
 }
 
@@ -69,13 +72,34 @@ export const requireName = (name: string): Effect.Effect<void, KeyEmpty> =>
 /** Runs `use` for the waiter at the front of the line. Interrupts `use` if the lease may have ended. */
 const holding = <A, E, R>(
   name: string,
-  { fencing, lease }: Place,
+  { fencing, isKept, lease }: Place,
   use: (held: Held) => Effect.Effect<A, E, R>
 ): Effect.Effect<A, E | LockLost, R> => {
   const lost = Effect.fail(new LockLost({ name }))
   if (lease.isLost()) return lost
-  return Effect.raceFirst(use({ fencing, lost: lease.ended }), Effect.andThen(lease.ended, lost))
+  const work = use({ fencing, lost: lease.ended })
+  // Work that blocks the thread ends before a timer can report the loss. The check follows the race, because
+  // that overdue timer would interrupt its read.
+  return Effect.tap(Effect.raceFirst(work, Effect.andThen(lease.ended, lost)), () =>
+    Effect.flatMap(isKept, (isHeld) => (isHeld ? Effect.void : lost))
+  )
 }
+
+/** Long enough for an election, which a blocked member can cause. */
+const confirmMillisMax = 5_000
+
+/** Whether a linearizable read shows the key as written at `fencing`. False without an answer. */
+const isUnchanged = (
+  store: KvStore["Service"],
+  key: Uint8Array,
+  fencing: Revision
+): Effect.Effect<boolean> =>
+  store
+    .get(key)
+    .pipe(
+      RunningClock.timeout(confirmMillisMax),
+      Effect.match({ onFailure: () => false, onSuccess: (entry) => entry?.revision === fencing })
+    )
 
 /** A wrapper, such as a tracing span, around the wait to reach the front of the line. */
 export type AroundWait = <A, E, R>(wait: Effect.Effect<A, E, R>) => Effect.Effect<A, E, R>
@@ -123,7 +147,7 @@ export const make = Effect.fnUntraced(function* (
       yield* Effect.uninterruptible(places.leave(place))
     }).pipe(
       Effect.catchIf(
-        (failure) => failure instanceof LeaseUnknown,
+        (failure) => failure._tag === "LeaseUnknown",
         () => Effect.undefined
       ),
       // If the lease ended during the wait, rejoin at the back of the line.
@@ -157,7 +181,7 @@ const ifAtFront =
     Effect.gen(function* () {
       // Retry once with a new lease, because the shared lease may have expired without this program noticing.
       const place = yield* Effect.retry(enter(name, new Uint8Array(0)), {
-        while: (failure) => failure instanceof LeaseUnknown,
+        while: (failure) => failure._tag === "LeaseUnknown",
         times: 1
       })
       place.isFirst = yield* isAtFront(name, place)
@@ -204,7 +228,7 @@ const makePlaces = Effect.fnUntraced(function* (drawId: () => LeaseId) {
     const put = store.put(key, value, { lease: lease.leaseId })
     const { revision: fencing } = yield* Effect.tapError(put, (failure) => {
       release()
-      if (failure instanceof LeaseUnknown) return lease.giveUp
+      if (failure._tag === "LeaseUnknown") return lease.giveUp
       return FailureMeaning.isOutcomeUnknown(failure) ? addDoubtful(key, lease) : Effect.void
     })
     const place: Place = {
@@ -214,6 +238,9 @@ const makePlaces = Effect.fnUntraced(function* (drawId: () => LeaseId) {
       release,
       fencing,
       departure: Deferred.makeUnsafe(),
+      isKept: Effect.suspend(() =>
+        lease.isLost() ? isUnchanged(store, key, fencing) : Effect.succeed(true)
+      ),
       isFirst: false
     }
     localPlaces.set(fencing, place)

@@ -81,8 +81,8 @@ export const layer = (options: Options = {}): Layer.Layer<Locks, never, KvStore 
         withLock: (name, use) => atFront(name, "", use),
         withLockIfAvailable: ifAtFront,
         take: (name) =>
-          Effect.flatMap(front(name, new Uint8Array(0)), ({ fencing, lease }) =>
-            LockLoss.report(name, { fencing, lost: lease.ended })
+          Effect.flatMap(front(name, new Uint8Array(0)), ({ fencing, isKept, lease }) =>
+            LockLoss.report(name, { fencing, lost: lease.ended }, isKept)
           )
       })
     )

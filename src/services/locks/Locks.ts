@@ -46,7 +46,8 @@ export class Locks extends Context.Service<
   {
     /**
      * Waits for the lock, in order of arrival, and runs `use` while holding it. If the cluster is unreachable
-     * for so long that the lock is lost, interrupts `use` and fails with `LockLost`.
+     * for so long that the lock is lost, interrupts `use` and fails with `LockLost`. If `use` blocks the
+     * thread for that long, the call fails after `use` has completed.
      */
     readonly withLock: <A, E, R>(
       name: string,

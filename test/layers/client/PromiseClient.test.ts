@@ -382,3 +382,23 @@ describe("when it is aborted or closed, the promise client", () => {
       })
   )
 })
+
+it.live("`lockTtl` sets the lifetime of the promise client's locks, and must be in range", () =>
+  withClient(async (client, address) => {
+    const endpoints = [address]
+    await using patient = await connect({ endpoints, lockTtl: "5m" })
+    expect(await patient.withLock("a", () => patient.leases.list())).toMatchObject([
+      { ttlMillis: 300_000 }
+    ])
+    for (const lockTtl of [60, "31 days", "soon", Number.NaN, {}]) {
+      await expect(connect({ endpoints, lockTtl: lockTtl as never })).rejects.toMatchObject({
+        _tag: "ClientOptionsInvalid",
+        reason: "lockTtl"
+      })
+    }
+    for (const options of [{ ttl: "5m" }, { lockTtl: "5m" }])
+      await expect(client.withLock("a", async () => {}, options as never)).rejects.toThrow(
+        "to `connect`"
+      )
+  })
+)
