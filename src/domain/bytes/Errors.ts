@@ -45,7 +45,7 @@ export class Malformed extends ReadableError.WithSchema<Malformed>()("Malformed"
   override get message(): string {
     if (this.path !== undefined) {
       const subject = this.key === undefined ? this.format : `value of ${JSON.stringify(this.key)}`
-      return `the ${subject} does not match its schema at ${this.path}; use a schema that also accepts the data written earlier`
+      return `the ${subject} does not match its schema at ${this.path}; use a schema that also accepts the data written earlier, as docs/embed/values.md#changing-a-schema shows`
     }
     return (
       `cannot decode the ${this.format}: ${this.reason} at byte ${this.offset}; ` +

@@ -34,7 +34,7 @@ export function make(
         const type = OptionArguments.typeOf(result)
         throw OptionArguments.refusal(`the function of modify must return a string, not ${type}`)
       }
-      return { bytes: yield* Effect.fromResult(Text.encode(result)), result }
+      return { bytes: yield* Effect.fromResult(Text.encode(result, "value")), result }
     })
   )
 }

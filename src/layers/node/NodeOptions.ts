@@ -12,6 +12,7 @@ import type { SettingRefused } from "../../domain/SettingRefused.ts"
 import * as NodeEvent from "../../domain/telemetry/NodeEvent.ts"
 import { KekProvider } from "../../services/encryption/KekProvider.ts"
 import type { NodeConfig, NodeSettingsInput } from "../../services/node/NodeConfig.ts"
+import * as NodeGlobals from "../runtime/NodeGlobals.ts"
 import * as NodeConfigLive from "./NodeConfigLive.ts"
 import * as NodeParts from "./NodeParts.ts"
 import { invalid } from "./SettingRules.ts"
@@ -70,6 +71,7 @@ export const checkName = ({ nodeName }: Options): Effect.Effect<void, SettingRef
  * in the same object.
  */
 export const check = Effect.fnUntraced(function* (options: Options) {
+  NodeGlobals.check()
   yield* checkName(options)
   if (typeof (options.beginSealed ?? false) !== "boolean") {
     return yield* invalid("beginSealed", "true or false")

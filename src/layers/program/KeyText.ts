@@ -31,10 +31,11 @@ export function schemaOf(prefix: string): Schema.Codec<string> {
 
 /** Throws `SchemaError` if the prefix contains a lone surrogate. */
 export function make(prefix: string): KeyText {
-  const prefixBytes = Result.getOrThrowWith(Text.encode(prefix), (error) => error)
+  const prefixBytes = Result.getOrThrowWith(Text.encode(prefix, "prefix"), (error) => error)
   return {
     prefix: prefixBytes,
-    encode: (key) => Result.map(Text.encode(key), (bytes) => Buffer.concat([prefixBytes, bytes])),
+    encode: (key) =>
+      Result.map(Text.encode(key, "key"), (bytes) => Buffer.concat([prefixBytes, bytes])),
     decode: (key) => Text.decode(key.subarray(prefixBytes.length), `key under ${prefix}`)
   }
 }

@@ -10,7 +10,7 @@ import * as Effect from "effect/Effect"
 import * as Schema from "effect/Schema"
 import * as Semaphore from "effect/Semaphore"
 import * as FailureMeaning from "../../domain/api/FailureMeaning.ts"
-import { LeaderLost, NotLeader } from "../../domain/engine/Errors.ts"
+import { type LeaderLost, NotLeader } from "../../domain/engine/Errors.ts"
 import type { StoredValue } from "../../domain/machine/ValueStore.ts"
 import * as ReadableError from "../../domain/ReadableError.ts"
 import { UpgradeUnfinished } from "../../domain/watch/Errors.ts"
@@ -51,7 +51,7 @@ type Observe = <A, E extends Failure>(call: Effect.Effect<A, E>) => Effect.Effec
 
 /** Whether the call waited in vain for the cluster. A member reports a lost leader without any wait. */
 function isOutage(failure: Failure): boolean {
-  if (failure instanceof LeaderLost) return failure.leader === 0
+  if (failure._tag === "LeaderLost") return (failure as LeaderLost).leader === 0
   const { passes } = FailureMeaning.of(failure)
   return passes !== undefined && passes !== "load" && !FailureMeaning.isOfExpiry(failure)
 }

@@ -6,7 +6,7 @@
  */
 import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"
-import * as Schema from "effect/Schema"
+import type * as Schema from "effect/Schema"
 import type { Malformed } from "../../domain/bytes/Errors.ts"
 import type { Revision } from "../../domain/Ids.ts"
 import type { Span } from "../../domain/kv/Span.ts"
@@ -14,6 +14,7 @@ import * as Limits from "../../domain/Limits.ts"
 import type { KeyedValue } from "../../domain/machine/ValueStore.ts"
 import * as OptionArguments from "../decorators/OptionArguments.ts"
 import * as RangeOrder from "../decorators/RangeOrder.ts"
+import * as Text from "./Text.ts"
 
 /** Selects one page of a list. */
 export interface Options {
@@ -78,12 +79,8 @@ function continuationOf(
   after: string,
   prefix: Uint8Array
 ): Effect.Effect<Uint8Array, Schema.SchemaError> {
-  const isNext = Schema.makeFilter((text: string) => {
-    const key = keyOf(text)
-    const isValid = nextOf(key) === text && prefix.length + key.length <= Limits.keyBytesMax
-    return isValid || "`after` must be the `next` of a page"
-  })
-  return Effect.map(Schema.decodeEffect(Schema.String.check(isNext))(after), (next) =>
-    Buffer.concat([prefix, keyOf(next)])
-  )
+  const key = keyOf(typeof after === "string" ? after : "")
+  return nextOf(key) === after && prefix.length + key.length <= Limits.keyBytesMax
+    ? Effect.succeed(Buffer.concat([prefix, key]))
+    : Effect.fail(Text.schemaErrorOf("`after` must be the `next` of a page"))
 }

@@ -14,9 +14,9 @@ import * as ExpiringWrites from "../decorators/ExpiringWrites.ts"
 import * as OptionArguments from "../decorators/OptionArguments.ts"
 import * as Text from "./Text.ts"
 
-const bytesOf = (input: Text.TextOrBytes, what: "key" | "value" = "key"): Uint8Array =>
+const bytesOf = (input: Text.TextOrBytes, what: ByteArguments.Argument = "key"): Uint8Array =>
   ByteArguments.of(
-    Result.getOrThrowWith(Text.bytesOf(input), (error) => error),
+    Result.getOrThrowWith(Text.bytesOf(input, what), (error) => error),
     what
   )
 
@@ -28,14 +28,17 @@ export const KvSpan = {
   /** Every key of the store. */
   all: Span.all,
   /** The keys that begin with `prefix`. */
-  prefix: (prefix: Text.TextOrBytes): KvSpan => ({ _tag: "Prefix", prefix: bytesOf(prefix) }),
+  prefix: (prefix: Text.TextOrBytes): KvSpan => ({
+    _tag: "Prefix",
+    prefix: bytesOf(prefix, "prefix")
+  }),
   /** Exactly one key. */
   key: (key: Text.TextOrBytes): KvSpan => Span.only(bytesOf(key)),
   /** Includes `from` and excludes `until`. Without `until`, the span has no upper bound. */
   between: (from: Text.TextOrBytes, until?: Text.TextOrBytes): KvSpan => ({
     _tag: "Between",
-    from: bytesOf(from),
-    until: until === undefined ? undefined : bytesOf(until)
+    from: bytesOf(from, "bound `from`"),
+    until: until === undefined ? undefined : bytesOf(until, "bound `until`")
   })
 } as const
 
@@ -69,11 +72,15 @@ export const KvCompare = {
   unchanged: (found: FoundKey): KvCompare => {
     if (found?.key === undefined) {
       throw OptionArguments.refusal(
-        'KvCompare.unchanged needs an entry with its key, from `find` or a range. After `get`, use KvCompare.revision(key, "equal", found?.revision ?? 0)'
+        'KvCompare.unchanged needs an entry with its key, from `find` or a range. If nothing was found, use KvCompare.missing(key) or view.compare.missing(key). After `get` of KvStore or of the promise client, use KvCompare.revision(key, "equal", found.revision)'
       )
     }
     const { key, prefix = "", revision } = found
-    return KvCompare.revision(Buffer.concat([bytesOf(prefix), bytesOf(key)]), "equal", revision)
+    return KvCompare.revision(
+      Buffer.concat([bytesOf(prefix, "prefix"), bytesOf(key)]),
+      "equal",
+      revision
+    )
   },
   /** Compares the revision of the key's last write with `revision`. A missing key has revision 0. */
   revision: (key: Text.TextOrBytes, operator: Operator, revision: Revision): KvCompare => ({

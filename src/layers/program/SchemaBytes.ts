@@ -8,11 +8,15 @@
  * The output of `encodeChecked` can always be decoded by the same schema. Strings round-trip unchanged. A
  * decoding error never contains any part of a value. Proof: `test/layers/program/SchemaBytes.test.ts`.
  */
+
+import * as Exit from "effect/Exit"
 import * as Result from "effect/Result"
 import * as Schema from "effect/Schema"
 import type * as SchemaAST from "effect/SchemaAST"
 import type * as SchemaIssue from "effect/SchemaIssue"
 import { Malformed } from "../../domain/bytes/Errors.ts"
+import * as OptionArguments from "../decorators/OptionArguments.ts"
+import * as PendingWork from "./PendingWork.ts"
 import * as Text from "./Text.ts"
 
 /** A schema whose values can be stored. It requires no services, and can decode what it encodes. */
@@ -21,8 +25,13 @@ export type StorableSchema<A> = Schema.Codec<A, unknown>
 export interface SchemaBytes<A> {
   /** Throws `SchemaError` if the schema rejects the value. */
   readonly encode: (value: A) => Uint8Array
-  /** Encodes the value, and checks that the bytes can be decoded again. Use it for external input. */
+  /** Encodes the value, and checks that the bytes can be decoded again. */
   readonly encodeChecked: (value: A) => Result.Result<Uint8Array, Schema.SchemaError>
+  /**
+   * Like `encodeChecked`, but also refuses a promise, a generator or an Effect. Never use it in `apply`,
+   * where a refusal would halt the node at an entry that an earlier release has applied.
+   */
+  readonly encodeInput: (value: A) => Result.Result<Uint8Array, Schema.SchemaError>
   /** Decodes the bytes. `key` is the key under which they are stored, and is used only in the error. */
   readonly decode: (bytes: Uint8Array, key?: string) => Result.Result<A, Malformed>
   /**
@@ -32,12 +41,27 @@ export interface SchemaBytes<A> {
   readonly decodeOrThrow: (bytes: Uint8Array) => A
 }
 
+/** Throws a `TypeError` that names the first option that is not a schema. */
+export function requireSchemas(options: Readonly<Record<string, unknown>>): void {
+  for (const [name, schema] of Object.entries(options)) {
+    if (Schema.isSchema(schema)) continue
+    throw OptionArguments.refusal(
+      `\`${name}\` must be a schema, such as Schema.Struct({ … }), not ${OptionArguments.typeOf(schema)}`
+    )
+  }
+}
+
 /** Creates the codec of a schema. `format` names the data in errors, for example "ledger request". */
 export function make<A>(schema: StorableSchema<A>, format: string): SchemaBytes<A> {
   const json = Schema.fromJsonString(Schema.toCodecJson(schema))
   const encodeText = Schema.encodeResult(json)
   const decodeText = Schema.decodeUnknownResult(json)
+  const isValid = (value: unknown) => Schema.is(schema)(value)
 
+  const roundTrip = (value: A) =>
+    Result.flatMap(encodeText(value), (text) =>
+      Result.map(decodeText(text), (stored) => ({ bytes: Buffer.from(text), stored }))
+    )
   const encode = (value: A) => Result.map(encodeText(value), (text) => Buffer.from(text))
   const decode = (bytes: Uint8Array, key?: string) =>
     Text.decode(bytes, format).pipe(
@@ -50,10 +74,18 @@ export function make<A>(schema: StorableSchema<A>, format: string): SchemaBytes<
     )
   return {
     encode: (value) => Result.getOrThrowWith(encode(value), (error) => error),
-    encodeChecked: (value) =>
-      Result.flatMap(encodeText(value), (text) =>
-        Result.map(decodeText(text), () => Buffer.from(text))
-      ),
+    encodeChecked: (value) => Result.map(roundTrip(value), ({ bytes }) => bytes),
+    encodeInput: (input) => {
+      const result = roundTrip(input)
+      const work = Result.match(result, {
+        onSuccess: ({ stored }) => PendingWork.find({ input, stored }, isValid),
+        // The schema may expect an `Exit`, and reject only its content.
+        onFailure: () => (Exit.isExit(input) ? undefined : PendingWork.describe(input))
+      })
+      return work === undefined
+        ? Result.map(result, ({ bytes }) => bytes)
+        : Result.fail(Text.schemaErrorOf(`a value must not be or contain ${work}`))
+    },
     decode,
     decodeOrThrow: (bytes) => Result.getOrThrowWith(decode(bytes), (error) => error)
   }

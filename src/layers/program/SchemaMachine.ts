@@ -125,6 +125,7 @@ export function make<Request, Result, Query, Answer, Refusal extends Tagged = ne
   Answer,
   Refusal
 > {
+  SchemaBytes.requireSchemas({ request, result, query, answer, ...(refusal && { refusal }) })
   const requests = SchemaBytes.make(request, `${name} request`)
   const results = makeOutcomes(result, refusal, `${name} result`)
   const queries = SchemaBytes.make(query, `${name} query`)
@@ -191,4 +192,4 @@ function makeOutcomes<A, Refusal>(
 }
 
 const encodeInput = <A>(bytes: SchemaBytes.SchemaBytes<A>, value: A) =>
-  Effect.suspend(() => Effect.fromResult(bytes.encodeChecked(value)))
+  Effect.suspend(() => Effect.fromResult(bytes.encodeInput(value)))

@@ -60,6 +60,7 @@ const page = { limit: 100, bytesMax: 64 * Limits.kibibyte }
  * ```
  */
 export function make<A>({ prefix, value: schema }: Options<A>): SchemaValues<A> {
+  SchemaBytes.requireSchemas({ value: schema })
   // A decoding error halts the node and is logged. Keys may be secret, so the error names only the prefix.
   const values = SchemaBytes.make(schema, `value under ${prefix}`)
   const keys = KeyText.make(prefix)

@@ -67,7 +67,7 @@ const withStoreError =
 
 const encodeValue = (value: string | Bytes) =>
   typeof value === "string"
-    ? Effect.suspend(() => Effect.fromResult(Text.encode(value)))
+    ? Effect.suspend(() => Effect.fromResult(Text.encode(value, "value")))
     : Effect.succeed(value)
 
 const textOf = (bytes: Bytes) => Effect.fromResult(Text.decode(bytes, "text"))

@@ -142,3 +142,47 @@ it.effect(
       expect(yield* Kv.count()).toBe(101)
     }).pipe(Effect.provide(quietNode()))
 )
+
+const warningsOf = Effect.fnUntraced(function* <E, R>(call: Effect.Effect<unknown, E, R>) {
+  const lines = new LogLines()
+  yield* Effect.provide(call, Logger.layer([lines.logger]))
+  return lines.warnings.map(({ message }) => message)
+})
+const viewOf = (prefix: string) => KvValues.make({ prefix, value: Schema.Int })
+
+it.effect.each([
+  ["prefix", 100],
+  ["from", 100],
+  ["until", 0]
+] as const)(
+  "KvValues.deleteRange warns every time that `%s` repeats the view's prefix, and obeys the bound",
+  ([name, remainingCount]) =>
+    Effect.gen(function* () {
+      const view = yield* filledView
+      const call = KvValues.deleteRange(view, { [name]: "a/secret" })
+      const warnings = yield* warningsOf(Effect.andThen(call, call))
+      expect(warnings).toEqual(Array(2).fill(expect.stringContaining(`\`${name}\``)))
+      expect(warnings.join()).not.toMatch(/a\/|secret/)
+      expect(yield* KvValues.count(view)).toBe(remainingCount)
+    }).pipe(Effect.provide(quietNode()))
+)
+
+it.effect.each(["page", "count"] as const)(
+  "KvValues.%s warns once of a repeated prefix that ends in a separator, for at most 64 prefixes",
+  (name) =>
+    Effect.gen(function* () {
+      const countWarnings = Effect.fnUntraced(function* (prefix: string, from = `${prefix}1`) {
+        const view = yield* viewOf(prefix)
+        const calls = {
+          page: KvValues.page(view, { from, limit: 1 }),
+          count: KvValues.count(view, { from })
+        }
+        return (yield* warningsOf<unknown, never>(calls[name])).length
+      })
+      expect(yield* countWarnings("a/", "1")).toBe(0)
+      for (const prefix of ["a/", "a:", "a_", "é-"]) expect(yield* countWarnings(prefix)).toBe(1)
+      for (const prefix of ["a/", "", "2", "café"]) expect(yield* countWarnings(prefix)).toBe(0)
+      const counts = yield* Effect.forEach(keys, (key) => countWarnings(`${key}/`))
+      expect(counts.filter(Boolean)).toHaveLength(60)
+    }).pipe(Effect.provide(quietNode()))
+)

@@ -1,6 +1,9 @@
 /** Encoding schema values to bytes and back, and what is rejected in each direction. */
 import { inspect } from "node:util"
 import { describe, expect, it } from "@effect/vitest"
+import * as Effect from "effect/Effect"
+import * as Exit from "effect/Exit"
+import * as Option from "effect/Option"
 import * as Result from "effect/Result"
 import * as Schema from "effect/Schema"
 import * as SchemaGetter from "effect/SchemaGetter"
@@ -97,5 +100,54 @@ describe("SchemaBytes", () => {
     expect(Result.isFailure(SchemaBytes.make(oneWay, "one way").encodeChecked("ab"))).toBe(true)
     expect(SchemaBytes.make(narrow, "narrow").encode("abcd")).toBeInstanceOf(Uint8Array)
     expect(Result.isFailure(SchemaBytes.make(narrow, "narrow").encodeChecked("abcd"))).toBe(true)
+  })
+})
+
+describe("encodeInput", () => {
+  type Case = readonly [schema: SchemaBytes.StorableSchema<unknown>, value: unknown]
+  const Open = Schema.Record(Schema.String, Schema.Any)
+  const Named = Schema.Struct({ name: Schema.String })
+  class Box extends Schema.Class<Box>("Box")({ content: Schema.Any }) {}
+  class Declined extends Schema.TaggedError<Declined>()("Declined", { code: Schema.Int }) {}
+
+  it.each([
+    ["a promise", Promise.resolve({})],
+    ["a generator", (function* () {})()],
+    ["a generator", (async function* () {})()],
+    ["an Effect", Effect.succeed({})],
+    ["an Effect", Effect.map(Effect.sync(Object), Object)]
+  ])("refuses %s wherever the schema would store it", (kind, work) => {
+    const cases: ReadonlyArray<Case> = [
+      [Schema.Any, work],
+      [Open, work],
+      [Schema.Struct({ name: Schema.optional(Schema.String) }), work],
+      [Schema.Union([Named, Open]), work],
+      [Open, { secret: [1, { deep: work }] }],
+      [Schema.Struct({ id: Schema.Int, tags: Schema.Array(Open) }), { id: 1, tags: [work, work] }],
+      [Schema.ReadonlyMap(Schema.String, Open), new Map([["secret", work]])],
+      [Schema.ReadonlySet(Open), new Set([work])],
+      [Schema.Option(Open), Option.some(work)],
+      [Box, new Box({ content: work })]
+    ]
+    for (const [at, [schema, value]] of cases.entries()) {
+      expect(SchemaBytes.make(schema, "test").encodeInput(value), `case ${at}`).toMatchObject({
+        failure: { _tag: "SchemaError", message: expect.stringContaining(kind) }
+      })
+    }
+  })
+
+  it("encodes work that the schema describes or drops, and tagged errors", () => {
+    const cases: ReadonlyArray<Case> = [
+      [Schema.Exit(Schema.Int, Schema.String, Schema.Defect()), Exit.succeed(1)],
+      [Declined, new Declined({ code: 1 })],
+      [Open, new Declined({ code: 1 })],
+      [Named, { name: "a", loading: Promise.resolve() }],
+      [Schema.Array(Named), [Object.assign(Promise.resolve(), { name: "a" })]],
+      [Open, JSON.parse('{"then":"later","next":{},"none":null}')]
+    ]
+    for (const [schema, value] of cases) {
+      const { encode, encodeInput } = SchemaBytes.make(schema, "test")
+      expect(encodeInput(value)).toEqual(Result.succeed(encode(value)))
+    }
   })
 })
