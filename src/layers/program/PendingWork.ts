@@ -24,7 +24,7 @@ type Fields = Readonly<Record<PropertyKey, unknown>>
 interface Part {
   readonly input: unknown
   readonly stored: unknown
-  readonly place?: { readonly parent: Part; readonly key: string }
+  readonly place?: { readonly parent: Part; readonly key: number | string }
 }
 
 /** Describes the first work in a place where the schema, given as `isValid`, would accept `{}` as well. */
@@ -38,8 +38,9 @@ export function find(root: Part, isValid: (value: unknown) => boolean): string |
     visited.add(stored)
     const work = describe(input)
     if (work !== undefined && work !== describe(stored) && isValid(rootWith(part, {}))) return work
-    const [inputs, fields] = [fieldsOf(input), fieldsOf(stored)]
-    for (const key of Object.keys(fields)) {
+    const inputs = fieldsOf(input)
+    const fields = fieldsOf(stored)
+    for (const key of Array.isArray(fields) ? fields.keys() : Object.keys(fields)) {
       if (hasFields(fields[key]))
         parts.push({ input: inputs[key], stored: fields[key], place: { parent: part, key } })
     }
