@@ -396,7 +396,7 @@ it.live("`lockTtl` sets the lifetime of the promise client's locks, and must be 
         reason: "lockTtl"
       })
     }
-    for (const options of [{ ttl: "5m" }, { lockTtl: "5m" }])
+    for (const options of [{ ttl: "5m" }, { ttlMillis: 5 }])
       await expect(client.withLock("a", async () => {}, options as never)).rejects.toThrow(
         "to `connect`"
       )
