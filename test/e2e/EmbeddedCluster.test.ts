@@ -161,7 +161,9 @@ describe("a member that is embedded in a program", () => {
           Effect.provide(KekProviderNone.layer)
         )
       expect((yield* refused({ listen: "here" })).message).toMatch(/listen must be HOST:PORT/)
-      expect((yield* refused({ join: "them" })).message).toMatch(/join must be the whole line/)
+      expect((yield* refused({ join: "them" })).message).toMatch(
+        /join must be the whole invitation/
+      )
       expect((yield* refused({ bootstrap: { n1: "x" } })).message).toMatch(
         /bootstrap must be an object/
       )

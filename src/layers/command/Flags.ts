@@ -159,7 +159,7 @@ export const join = textFlag("join").pipe(
   Flag.filterMap(
     (text) => Option.fromUndefinedOr(Join.parse(text)),
     () =>
-      "Expected the whole line printed by `sealog member invite`, or HOST:PORT for a cluster on one machine"
+      "Expected the whole invitation printed by `sealog member invite`, or HOST:PORT for a cluster on one machine"
   ),
   Flag.withDescription(
     "Invitation from `member invite`; for a cluster on one machine, a member's peer address also works"

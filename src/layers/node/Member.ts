@@ -68,8 +68,8 @@ export interface Options extends Sealog.LmdbOptions {
    */
   readonly bootstrapSecret?: string | undefined
   /**
-   * The line that `sealog member invite` printed for this node. If the whole cluster runs on one machine, you
-   * can pass a member's peer address instead.
+   * The invitation that `sealog member invite` printed after `--join`. If the whole cluster runs on one
+   * machine, you can pass a member's peer address instead.
    */
   readonly join?: string | Redacted.Redacted | undefined
   /**
@@ -244,7 +244,10 @@ const parse = Effect.fnUntraced(function* (options: Options) {
     return yield* invalid("bootstrap", 'an object such as { n1: "host:port", n2: "host:port" }')
   }
   if (options.join !== undefined && join === undefined) {
-    return yield* invalid("join", "the whole line that `sealog member invite` printed")
+    return yield* invalid(
+      "join",
+      "the whole invitation that `sealog member invite` printed after `--join`"
+    )
   }
   return {
     bootstrap,

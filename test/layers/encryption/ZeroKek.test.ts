@@ -20,6 +20,7 @@ import {
   Sealog
 } from "../../../src/index.ts"
 import * as Recovery from "../../../src/layers/operations/Recovery.ts"
+import { MemoryDatabase, SharedLogMemory, SharedNode } from "../../../src/shared.ts"
 import { LogLines } from "../../support/LogLines.ts"
 import { temporaryDirectory } from "../../support/ProcessSealog.ts"
 
@@ -155,4 +156,20 @@ it.live("the manual's steps give a store under zeros a real KEK and new data key
     expect((yield* Effect.flip(onNode(directory, zeros)(Effect.void)))._tag).toBe("KekMismatch")
     expect(yield* onNode(directory, real)(Kv.getText("token"))).toBe("secret")
   })
+)
+
+it.live(
+  "a log in a database under zeros halts with the real KEK, and is not called plaintext",
+  () =>
+    Effect.gen(function* () {
+      const lines = new LogLines()
+      const log = SharedLogMemory.layer({ database: new MemoryDatabase(), log: "a" })
+      const node = Layer.provide(SharedNode.layerKv({ beginSealed: true }), log)
+      yield* Effect.provide(Kv.put("token", "secret"), Layer.provide(node, zeros))
+      const reopened = Layer.provide(node, [real, Logger.layer([lines.logger])])
+      expect((yield* Effect.provide(Effect.flip(Sealog.halted), reopened)).reason._tag).toBe(
+        "EncryptionApplyFailed"
+      )
+      expect(lines.warnings).toEqual([])
+    })
 )
