@@ -10,7 +10,7 @@
  * - 0: success.
  * - 1: the request was refused or failed, or the item was not found.
  * - 70: the node halted at an entry that it could not apply, or hit a bug (SPEC §11).
- * - 75: name resolution failed, or a node's key service is away. Try again.
+ * - 75: name resolution failed, or a node's address or key service is away. Try again.
  * - 126, 127: `sealog run` could not start its command.
  * - 130: the command was interrupted.
  *
@@ -31,7 +31,7 @@ import { KekUnavailable } from "../../domain/encryption/Errors.ts"
 import * as Halt from "../../domain/engine/Halt.ts"
 import { StateNotRebuilt } from "../../domain/integrity/Rebuild.ts"
 import { NodeHalted } from "../node/NodeHalted.ts"
-import * as NameLookup from "../socket/NameLookup.ts"
+import * as ListenWait from "../socket/ListenWait.ts"
 import * as Arguments from "./Arguments.ts"
 import * as Output from "./Output.ts"
 import type { CommandProcess } from "./Process.ts"
@@ -191,7 +191,7 @@ const isBug = <E>(cause: Cause.Cause<E>) => Cause.hasDies(cause) && !Cause.hasFa
 
 const codeOf = <E>(cause: Cause.Cause<E>, error: unknown) => {
   if (isBug(cause)) return Halt.exitCode
-  if (error instanceof ListenFailure && NameLookup.isForNow(error)) return exitCodeTemporary
+  if (error instanceof ListenFailure && ListenWait.isForNow(error)) return exitCodeTemporary
   return isUsageError(error) ? exitCodeRefused : Runtime.getErrorExitCode(error)
 }
 

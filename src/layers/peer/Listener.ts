@@ -21,6 +21,7 @@ import { invariant } from "../../domain/Invariant.ts"
 import { NodeConfig } from "../../services/node/NodeConfig.ts"
 import * as Periodic from "../runtime/Periodic.ts"
 import * as RunningClock from "../runtime/RunningClock.ts"
+import * as ListenWait from "../socket/ListenWait.ts"
 import * as NameLookup from "../socket/NameLookup.ts"
 import { PeerSocket } from "./Socket.ts"
 import * as Tls from "./Tls.ts"
@@ -57,7 +58,7 @@ export const listen = Effect.fnUntraced(function* (
     )
     slots.add(fibre)
   })
-  yield* Effect.acquireRelease(NameLookup.awaited(bind(server, endpoint)), () =>
+  const listening = Effect.acquireRelease(bind(server, endpoint), () =>
     Effect.andThen(
       Effect.suspend(() => Fiber.interruptAll(slots.fibres)),
       Effect.callback<void>((resume) => {
@@ -65,6 +66,8 @@ export const listen = Effect.fnUntraced(function* (
       })
     )
   )
+  // The wait is outside the acquisition, so that a stop signal can interrupt it.
+  yield* ListenWait.awaited(listening)
   const address = server.address()
   invariant(typeof address === "object" && address !== null, "a TCP server has a port")
   yield* NameLookup.warnOfLoopback("peer", endpoint, { host: address.address, port: address.port })
@@ -114,8 +117,10 @@ class ConnectionSlots {
 
 const bind = (server: Server, endpoint: Endpoint.Endpoint): Effect.Effect<void, ListenFailure> =>
   Effect.callback((resume) => {
-    server.once("error", ({ message: cause }) =>
+    const succeed = (): void => resume(Effect.void)
+    server.once("error", ({ message: cause }) => {
+      server.off("listening", succeed)
       resume(Effect.fail(new ListenFailure({ listen: Endpoint.format(endpoint), cause })))
-    )
-    server.listen({ host: endpoint.host, port: endpoint.port }, () => resume(Effect.void))
+    })
+    server.listen({ host: endpoint.host, port: endpoint.port }, succeed)
   })

@@ -20,6 +20,7 @@ import { ServerCertificate } from "../../../services/encryption/ServerCertificat
 import { AppliedState } from "../../../services/engine/AppliedState.ts"
 import { NodeStatus } from "../../../services/node/NodeStatus.ts"
 import * as DeniedRequests from "../../rpc/DeniedRequests.ts"
+import * as ListenWait from "../../socket/ListenWait.ts"
 import { ServerKeys } from "../../socket/ServerKeys.ts"
 import * as MetricsServer from "../../telemetry/MetricsServer.ts"
 import { NodeHealth } from "../../telemetry/NodeHealth.ts"
@@ -78,7 +79,7 @@ export const make = Effect.fnUntraced(function* (options: Options) {
   const open = Effect.gen(function* () {
     if (listen === undefined) return undefined
     yield* Layer.build(ProcessMetrics.layer)
-    return yield* MetricsServer.serve(listen, health, guard)
+    return yield* ListenWait.awaited(MetricsServer.serve(listen, health, guard))
   })
   return {
     health,
