@@ -141,3 +141,48 @@ tests:
             exp_annotations:
               summary: The data of n1 have reached 80 % of the quota
               do: Delete keys and run sealog compact, or raise --store-bytes-max on every member.
+  # The backup job is `activating` through both of its attempts. On n1, it fails twice, and the third run succeeds.
+  # On n2, the second attempt of each run succeeds.
+  - interval: 1m
+    input_series:
+      - series: node_systemd_unit_state{instance="n1",name="sealog-backup.service",state="activating"}
+        values: 0 1 1 0 0 1 1 0 1 0 1
+      - series: node_systemd_unit_state{instance="n1",name="sealog-backup.service",state="failed"}
+        values: 0 0 0 1 1 0 0 1 0 0 0
+      - series: node_systemd_unit_state{instance="n2",name="sealog-backup.service",state="activating"}
+        values: 0 1 1 0 0 1 1 0 0 0 0
+      - series: node_systemd_unit_state{instance="n2",name="sealog-backup.service",state="failed"}
+        values: 0x10
+      - series: node_systemd_unit_state{instance="n2",name="other.service",state="failed"}
+        values: 1x10
+    alert_rule_test:
+      - { eval_time: 2m, alertname: SealogBackupFailed }
+      - eval_time: 3m
+        alertname: SealogBackupFailed
+        exp_alerts: &backupFailed
+          - exp_labels: { severity: critical, instance: n1, name: sealog-backup.service }
+            exp_annotations:
+              summary: The nightly backup on n1 has failed
+              do: Read `journalctl -u sealog-backup`. If the job failed over the KEK or its credential, do not restart any node, because it may not start again. See docs/operate/systemd.md, "If the backup fails".
+      - { eval_time: 6m, alertname: SealogBackupFailed, exp_alerts: *backupFailed }
+      - { eval_time: 7m, alertname: SealogBackupFailed, exp_alerts: *backupFailed }
+      - { eval_time: 8m, alertname: SealogBackupFailed, exp_alerts: *backupFailed }
+      - { eval_time: 9m, alertname: SealogBackupFailed }
+      - { eval_time: 10m, alertname: SealogBackupFailed }
+  # The certificate of n1 expires soon, and that of n2 has expired.
+  - interval: 15s
+    input_series:
+      - { series: 'sealog_certificate_days_left{node="n1"}', values: 4.999164340277778x4 }
+      - { series: 'sealog_certificate_days_left{node="n2"}', values: -2.5x4 }
+    alert_rule_test:
+      - eval_time: 1m
+        alertname: SealogCertificateEnds
+        exp_alerts:
+          - exp_labels: { severity: warning, node: n1 }
+            exp_annotations:
+              summary: The certificate of n1 expires in 5.0 days
+              do: Replace the certificate and key files. No restart is needed.
+          - exp_labels: { severity: warning, node: n2 }
+            exp_annotations:
+              summary: The certificate of n2 has expired
+              do: Replace the certificate and key files. No restart is needed.
