@@ -90,6 +90,18 @@ describe("the systemd units in deploy/", () => {
     })
   )
 
+  it.each(units.slice(0, 2))(
+    "make %s wait for a disk at the real path, which the manual names",
+    (name) => {
+      const text = readFileSync(join(deploy, name), "utf8")
+      const [, directory] = /^StateDirectory=(.+)/m.exec(text)!
+      expect(text.split("\n")).toEqual(
+        expect.arrayContaining(["DynamicUser=yes", `RequiresMountsFor=%S/private/${directory}`])
+      )
+      expect(manual).toContain(`\`/var/lib/private/${directory}\``)
+    }
+  )
+
   it("make systemd restart a node that the reload signal kills while it is still starting", () => {
     const text = readFileSync(unit, "utf8")
     const [, signal] = /^ExecReload=.*kill -(\w+)/m.exec(text)!
