@@ -4,8 +4,9 @@
  */
 import { readFileSync, rmSync } from "node:fs"
 import { join } from "node:path"
-import { assert, describe, expect, it } from "@effect/vitest"
+import { assert, describe, expect, it, type TestContext } from "@effect/vitest"
 import * as Effect from "effect/Effect"
+import { answered } from "../../scripts/processes/Asking.ts"
 import * as NodeProcess from "../../scripts/processes/NodeProcess.ts"
 import * as TemporaryDirectory from "../../scripts/processes/TemporaryDirectory.ts"
 import { version } from "../../src/domain/Version.ts"
@@ -27,6 +28,29 @@ const generated = Effect.fnUntraced(function* (directory: string, what: "kek" | 
   const path = join(directory, what)
   yield* done(sealog(what, "generate", "--out", path))
   return { [what]: readFileSync(path) }
+})
+
+/** Starts the three pods of a new cluster, and a host for the client `shop`. */
+const foundCluster = Effect.fnUntraced(function* (context: TestContext) {
+  const missing = Hosts.missing()
+  if (missing !== undefined) return context.skip(missing)
+  const directory = yield* TemporaryDirectory.make("pods")
+  const domains = ["sealog", `sealog.${Pods.namespace}.svc`] as const
+  const names = [...Pods.names, "shop"]
+  const hosts = yield* Hosts.make({ directory, names, millis: 0, domains })
+  const pods = Pods.make({ directory, hosts })
+  const secrets = { "sealog-kek": yield* generated(directory, "kek") }
+  const founding = { ...secrets, "sealog-bootstrap": yield* generated(directory, "secret") }
+  const nodes = yield* Effect.forEach(Pods.names, (name) => pods.start(name, founding), {
+    concurrency: "unbounded"
+  })
+  return { hosts, nodes, pods, secrets }
+})
+
+const joinWith = (invitation: string): Pods.Changes => ({
+  SEALOG_BOOTSTRAP: undefined,
+  SEALOG_BOOTSTRAP_SECRET: undefined,
+  SEALOG_JOIN: invitation
 })
 
 describe("deploy/kubernetes.yaml", () => {
@@ -105,20 +129,8 @@ describe("deploy/kubernetes.yaml", () => {
     "runs a cluster that serves remote clients, and survives the loss of pods and volumes",
     (context) =>
       Effect.gen(function* () {
-        const missing = Hosts.missing()
-        if (missing !== undefined) return context.skip(missing)
-        const directory = yield* TemporaryDirectory.make("pods")
-        const domains = ["sealog", `sealog.${Pods.namespace}.svc`] as const
-        const names = [...Pods.names, "shop"]
-        const hosts = yield* Hosts.make({ directory, names, millis: 0, domains })
-        const pods = Pods.make({ directory, hosts })
-        const secrets = { "sealog-kek": yield* generated(directory, "kek") }
-        const founding = { ...secrets, "sealog-bootstrap": yield* generated(directory, "secret") }
-        const [, second, third] = yield* Effect.forEach(
-          Pods.names,
-          (name) => pods.start(name, founding),
-          { concurrency: "unbounded" }
-        )
+        const { hosts, nodes, pods, secrets } = yield* foundCluster(context)
+        const [, second, third] = nodes
         const on = (name: string, ...line: ReadonlyArray<string>) =>
           done(pods.execute(name, ...line))
         const members = on("sealog-0", "status", "--json").pipe(
@@ -156,11 +168,7 @@ describe("deploy/kubernetes.yaml", () => {
         yield* on("sealog-0", "member", "remove", "sealog-2")
         rmSync(pods.volumeOf("sealog-2", "data"), { recursive: true })
         const { join: invitation } = JSON.parse(yield* on("sealog-0", "member", "invite", "--json"))
-        const founded = { SEALOG_BOOTSTRAP: undefined, SEALOG_BOOTSTRAP_SECRET: undefined }
-        const invited = yield* pods.start("sealog-2", secrets, {
-          ...founded,
-          SEALOG_JOIN: invitation
-        })
+        const invited = yield* pods.start("sealog-2", secrets, joinWith(invitation))
         expect(yield* members).toEqual(Pods.names)
         expect(yield* client("kv", "get", "orders/1", ...through("sealog-2"))).toBe("two books")
 
@@ -170,5 +178,70 @@ describe("deploy/kubernetes.yaml", () => {
         yield* pods.start("sealog-2", secrets)
         expect(yield* client("kv", "get", "orders/1", ...through("sealog-2"))).toBe("two books")
       })
+  )
+})
+
+describe("backup and restore on Kubernetes", () => {
+  it.live("use a valid pod with the first node's image, user and volume", () =>
+    Effect.gen(function* () {
+      expect(yield* KubernetesSchemas.complaints(Manifest.forRestore)).toEqual([[], []])
+      const { template, volumeClaimTemplates } = Manifest.ofKind("StatefulSet").spec!
+      const { metadata, spec } = volumeClaimTemplates![0]!
+      const claimName = `${metadata!.name}-${Pods.names[0]}`
+      expect(Manifest.ofKind("PersistentVolumeClaim")).toMatchObject({
+        metadata: { name: claimName },
+        spec
+      })
+      const { image, securityContext, volumeMounts } = template.spec!.containers[0]!
+      expect(Manifest.ofKind("Pod").spec).toMatchObject({
+        securityContext: template.spec!.securityContext,
+        containers: [{ image, securityContext, volumeMounts }],
+        volumes: [
+          { name: "data", persistentVolumeClaim: { claimName } },
+          { name: "secrets", secret: { secretName: "sealog-kek", defaultMode: 0o440 } }
+        ]
+      })
+    })
+  )
+
+  it.live("bring back a cluster that lost every volume, with the manual's commands", (context) =>
+    Effect.gen(function* () {
+      const manual = readFileSync(
+        join(import.meta.dirname, "../../docs/operate/kubernetes.md"),
+        "utf8"
+      )
+      const steps = manual.slice(manual.indexOf("## Back up"), manual.indexOf("## Replace or add"))
+      const { nodes, pods, secrets } = yield* foundCluster(context)
+      const commands = steps.match(/kubectl exec .+/g)!.map((line) => done(pods.executeLine(line)))
+      expect(commands).toHaveLength(7)
+      const [save, verify, restore, invite, encrypt, status, count] = commands
+      yield* done(pods.execute("sealog-0", "kv", "put", "orders/1", "two books"))
+      yield* save!
+      expect(yield* verify!).toContain("1 with encrypted values")
+
+      for (const { kill } of nodes) kill("SIGKILL")
+      for (const { end } of nodes) yield* end
+      for (const name of Pods.names) rmSync(pods.volumeOf(name, "data"), { recursive: true })
+      pods.provision("sealog-0", secrets)
+      yield* restore!
+      const restoredNodes = [yield* pods.start("sealog-0", secrets)]
+      for (const name of Pods.names.slice(1)) {
+        const [, invitation] = /--join (\S+)/.exec(yield* invite!)!
+        restoredNodes.push(yield* pods.start(name, secrets, joinWith(invitation!)))
+      }
+      const threeVoters = Effect.map(
+        status!,
+        (text) => text.match(/ voter +(Leader|Follower)/g)?.[2]
+      )
+      yield* answered(threeVoters)
+      yield* encrypt!
+      expect(yield* count!).toBe("1")
+
+      // Each pod also starts with the manifest's own settings.
+      for (const { kill } of restoredNodes) kill("SIGKILL")
+      for (const { end } of restoredNodes) yield* end
+      for (const name of Pods.names) yield* pods.start(name, secrets)
+      expect(yield* done(pods.execute("sealog-1", "kv", "get", "orders/1"))).toBe("two books")
+    })
   )
 })

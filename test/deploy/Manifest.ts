@@ -1,12 +1,17 @@
-/** Parses `deploy/kubernetes.yaml` and `deploy/Containerfile` for the tests in this folder. */
+/** Parses the Kubernetes manifests and `deploy/Containerfile` for the tests in this folder. */
 import { readFileSync } from "node:fs"
 import { join } from "node:path"
 import type { IStatefulSet } from "kubernetes-models/apps/v1"
 import type { IPodDisruptionBudget } from "kubernetes-models/policy/v1"
-import type { IService } from "kubernetes-models/v1"
+import type { IPersistentVolumeClaim, IPod, IService } from "kubernetes-models/v1"
 import { parseAllDocuments } from "yaml"
 
-export type Described = IPodDisruptionBudget | IService | IStatefulSet
+export type Described =
+  | IPersistentVolumeClaim
+  | IPod
+  | IPodDisruptionBudget
+  | IService
+  | IStatefulSet
 
 const textOf = (name: string) =>
   readFileSync(join(import.meta.dirname, "../../deploy", name), "utf8")
@@ -21,9 +26,13 @@ export const parse = (text: string): ReadonlyArray<Described> =>
 
 export const text = textOf("kubernetes.yaml")
 export const described = parse(text)
+export const forRestore: ReadonlyArray<Described> = parse(textOf("kubernetes-restore.yaml"))
 
 export const ofKind = <K extends Described["kind"]>(kind: K) =>
-  described.find((one) => one.kind === kind) as Extract<Described, { readonly kind: K }>
+  [...described, ...forRestore].find((one) => one.kind === kind) as Extract<
+    Described,
+    { readonly kind: K }
+  >
 
 const containerFile = textOf("Containerfile")
 const path = "/usr/local/bin:/usr/bin:/bin"

@@ -110,8 +110,12 @@ export interface Options {
 export const make = ({ directory, hosts }: Options) => {
   const volumeOf = (name: string, volume: string) => join(directory, name, volume)
 
-  const launch = (name: string, changes: Changes): NodeProcess.Launch => {
-    const volumes = container.volumeMounts!.map(({ mountPath, name: volume, readOnly }) => ({
+  const launch = (
+    name: string,
+    changes: Changes,
+    { env, volumeMounts }: IContainer = container
+  ): NodeProcess.Launch => {
+    const volumes = volumeMounts!.map(({ mountPath, name: volume, readOnly }) => ({
       from: volumeOf(name, volume),
       to: mountPath,
       isReadOnly: readOnly
@@ -119,7 +123,7 @@ export const make = ({ directory, hosts }: Options) => {
     const scratch = volumeOf(name, "scratch")
     mkdirSync(scratch, { recursive: true })
     const fields = { "metadata.name": name, "metadata.namespace": namespace }
-    const changed = container.env!.filter((variable) => !(variable.name in changes))
+    const changed = env!.filter((variable) => !(variable.name in changes))
     for (const [variable, value] of Object.entries(changes)) {
       if (value !== undefined) changed.push({ name: variable, value })
     }
@@ -138,12 +142,33 @@ export const make = ({ directory, hosts }: Options) => {
     }
   }
 
+  /** Creates the pod's volumes. */
+  const provision = (name: string, secrets: Secrets): void => {
+    for (const { metadata } of volumeClaimTemplates!) claim(volumeOf(name, metadata!.name!))
+    for (const volume of pod.volumes!) writeSecrets(volumeOf(name, volume.name), volume, secrets)
+  }
+
   return {
     volumeOf,
+    provision,
+    /** Runs a `kubectl exec` line of the manual. A redirected file is in `directory`, and passes a pipe. */
+    executeLine: (line: string) => {
+      const [, stdinFlag, name, words, arrow, file] =
+        /^kubectl exec (-i )?(\S+) -- sealog (.+?)(?: ([<>]) (\S+))?$/.exec(line)!
+      const idle = Manifest.ofKind("Pod")
+      const { wrapper } =
+        name === idle.metadata!.name
+          ? launch(names[0]!, {}, idle.spec!.containers[0])
+          : launch(name!, {})
+      const input = arrow === "<" && stdinFlag !== undefined ? `cat ${file} |` : ""
+      const output = arrow === ">" ? `| cat > ${file}` : ""
+      const shell = ["bash", "-o", "pipefail", "-c", `cd "$0"; ${input} "$@" ${output}`, directory]
+      const started = NodeProcess.start(words!.split(" "), { wrapper: [...shell, ...wrapper!] })
+      return Effect.scoped(Effect.flatMap(started, ({ end }) => end))
+    },
     /** Creates the pod and waits until its node serves. */
     start: Effect.fnUntraced(function* (name: string, secrets: Secrets, changes: Changes = {}) {
-      for (const { metadata } of volumeClaimTemplates!) claim(volumeOf(name, metadata!.name!))
-      for (const volume of pod.volumes!) writeSecrets(volumeOf(name, volume.name), volume, secrets)
+      provision(name, secrets)
       const started = yield* NodeProcess.start(container.args!, launch(name, changes))
       return yield* NodeProcess.ready(started)
     }),

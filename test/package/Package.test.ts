@@ -148,7 +148,12 @@ describe("the npm package", () => {
     expect(manifest.version).toMatch(/^[1-9]\d*\.\d+\.\d+$/)
     // The manual tells operators to load these; an image is made in a checkout.
     const units = ["sealog-backup.service", "sealog-backup.timer", "sealog.service"]
-    const configurations = ["alerts.yaml", "grafana.json", "kubernetes.yaml"]
+    const configurations = [
+      "alerts.yaml",
+      "grafana.json",
+      "kubernetes-restore.yaml",
+      "kubernetes.yaml"
+    ]
     const deploy = [...units, ...configurations].map((name) => `deploy/${name}`)
     const pages = [
       "CONTRIBUTING.md",
