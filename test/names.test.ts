@@ -35,9 +35,10 @@ const foreignFlags: Readonly<Record<string, string>> = {
   "docs/operate/http.md": "--oauth2-bearer",
   "docs/operate/kek.md": `--ciphertext-blob --ciphertext-file --key --key-id --keyring --location --output
     --plaintext --plaintext-file --query`,
-  "docs/operate/kubernetes.md": "--from-file --previous --replicas --wait",
-  "docs/operate/restore.md": "--reference",
-  "docs/operate/systemd.md": "--now",
+  "docs/operate/kubernetes.md":
+    "--current --for --from-file --namespace --previous --replicas --timeout --wait",
+  "docs/operate/monitor.md": "--collector",
+  "docs/operate/systemd.md": "--collector --now --reference",
   "docs/operate/troubleshooting.md": "--previous",
   "docs/reference/library.md": `--dir --external --platform ${codeOf("src/**/GcTuning.ts")}`,
   "docs/reference/npm-start.md": "--port --reset --verbose",
