@@ -26,14 +26,17 @@ const smallBytesMax = 512 * Limits.mebibyte
 const countsBuffers = Number.parseInt(process.versions.v8, 10) >= 13
 
 /** Where buffers count as live data, a smaller percentage leaves enough room between collections. */
-const smallPercent = countsBuffers ? 100 : 300
+const smallPercent = countsBuffers ? 140 : 300
 
 /** Returns how far the heap may grow, in percent of the live data. 0 leaves the choice to V8. */
 export const growthPercentOf = (heapBytes: number): number =>
   heapBytes < smallBytesMax ? smallPercent : 0
 
-/** A half of the young generation doubles only up to this capacity, and so ends at about 16 MiB. */
-const doublingBytesMax = 12 * Limits.mebibyte
+/**
+ * A half of the young generation doubles only up to this capacity, and so usually ends at 8 MiB. An older V8
+ * keeps that generation small by itself.
+ */
+const doublingBytesMax = countsBuffers ? 6 * Limits.mebibyte : Infinity
 
 /** V8 reads the young generation's maximum only at startup, but this factor at each growth. */
 function youngGrowthFactor(): number {
