@@ -40,7 +40,7 @@ const foreignFlags: Readonly<Record<string, string>> = {
   "docs/operate/monitor.md": "--collector",
   "docs/operate/systemd.md": "--collector --now --reference",
   "docs/operate/troubleshooting.md": "--previous",
-  "docs/reference/library.md": `--dir --external --platform ${codeOf("src/**/GcTuning.ts")}`,
+  "docs/reference/library.md": `--dir --external --max-semi-space-size --platform ${codeOf("src/**/GcTuning.ts")}`,
   "docs/reference/npm-start.md": "--port --reset --verbose",
   // A benchmark declares a flag by its name in quotes, or as a field.
   "docs/reference/performance.md": matches(
