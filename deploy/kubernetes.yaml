@@ -63,7 +63,7 @@ spec:
         seccompProfile: { type: RuntimeDefault }
       containers:
         - name: sealog
-          image: sealog:1.5.0
+          image: sealog:1.6.0
           args: [serve]
           env:
             - name: SEALOG_NAME
