@@ -5,13 +5,16 @@
  * harmless in a field that the schema drops, or if the schema describes it, as `Schema.Exit` does.
  * Proof: `test/layers/program/SchemaBytes.test.ts`.
  */
+import * as Chunk from "effect/Chunk"
 import * as Effect from "effect/Effect"
 import * as Predicate from "effect/Predicate"
+import * as Redacted from "effect/Redacted"
 
 /** Names the kind of work, with its remedy. A tagged error is an Effect too, but its fields are data. */
 export function describe(value: unknown): string | undefined {
   if (Predicate.isPromiseLike(value)) return "a promise; await it, or run it with Effect.promise"
-  if (Effect.isEffect(value) && !(value instanceof Error)) return "an Effect; run it with yield*"
+  if (Effect.isEffect(value) && !(value instanceof Error))
+    return "an Effect; run it with yield*, or describe an Exit with Schema.Exit"
   const tag = (value as Fields | undefined)?.[Symbol.toStringTag]
   return tag === "Generator" || tag === "AsyncGenerator"
     ? "a generator; collect its items, or run it with Effect.gen"
@@ -51,16 +54,22 @@ export function find(root: Part, isValid: (value: unknown) => boolean): string |
 const hasFields = (value: unknown): value is object =>
   typeof value === "object" && value !== null && !ArrayBuffer.isView(value)
 
-const fieldsOf = (value: object): Fields =>
-  (value instanceof Map || value instanceof Set ? [...value] : value) as Fields
+function fieldsOf(value: object): Fields {
+  if (Redacted.isRedacted(value)) return { secret: Redacted.value(value) }
+  const isCollection = value instanceof Map || value instanceof Set || Chunk.isChunk(value)
+  return (isCollection ? [...value] : value) as Fields
+}
 
 /** Returns a copy of the whole stored value, in which one part is replaced. */
 function rootWith({ place }: Part, replacement: unknown): unknown {
   if (place === undefined) return replacement
   const stored = place.parent.stored as object
+  if (Redacted.isRedacted(stored))
+    return rootWith(place.parent, Redacted.make(replacement, { label: stored.label }))
   const fields = fieldsOf(stored)
   const empty = Array.isArray(fields) ? [] : Object.create(Object.getPrototypeOf(stored))
   const copy = Object.assign(empty, fields, { [place.key]: replacement })
+  if (Chunk.isChunk(stored)) return rootWith(place.parent, Chunk.fromIterable(copy))
   if (stored instanceof Map) return rootWith(place.parent, new Map(copy))
   return rootWith(place.parent, stored instanceof Set ? new Set(copy) : copy)
 }

@@ -1,9 +1,11 @@
 /** Encoding schema values to bytes and back, and what is rejected in each direction. */
 import { inspect } from "node:util"
 import { describe, expect, it } from "@effect/vitest"
+import * as Chunk from "effect/Chunk"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Option from "effect/Option"
+import * as Redacted from "effect/Redacted"
 import * as Result from "effect/Result"
 import * as Schema from "effect/Schema"
 import * as SchemaGetter from "effect/SchemaGetter"
@@ -127,6 +129,8 @@ describe("encodeInput", () => {
       [Schema.ReadonlyMap(Schema.String, Open), new Map([["secret", work]])],
       [Schema.ReadonlySet(Open), new Set([work])],
       [Schema.Option(Open), Option.some(work)],
+      [Schema.Redacted(Open), Redacted.make(work)],
+      [Schema.Chunk(Open), Chunk.make(work)],
       [Box, new Box({ content: work })]
     ]
     for (const [at, [schema, value]] of cases.entries()) {
