@@ -212,7 +212,11 @@ describe("backup and restore on Kubernetes", () => {
       )
       const steps = manual.slice(manual.indexOf("## Back up"), manual.indexOf("## Replace or add"))
       const { nodes, pods, secrets } = yield* foundCluster(context)
-      const commands = steps.match(/kubectl exec .+/g)!.map((line) => done(pods.executeLine(line)))
+      const [, from, to] = /mv (\S+) (\S+)/.exec(steps)!
+      const commands = steps
+        .replaceAll(from!, to!)
+        .match(/kubectl exec .+?(?= &&|$)/gm)!
+        .map((line) => done(pods.executeLine(line)))
       expect(commands).toHaveLength(7)
       const [save, verify, restore, invite, encrypt, status, count] = commands
       yield* done(pods.execute("sealog-0", "kv", "put", "orders/1", "two books"))
