@@ -52,6 +52,8 @@ export interface Operation<in Payload = never> {
    * members, encryption keys, access or the leader.
    */
   readonly isReported?: true
+  /** If true, `ClusterOperations` first warns of a member that would not survive its restart. */
+  readonly isIrreversible?: true
   /** Where the operation runs. `member` means that it runs on the member named in the request. */
   readonly runs: "here" | "leader" | "member"
   /**
@@ -117,6 +119,7 @@ const administration = {
   takes: "change",
   repeat: "untilKnown"
 } as const
+const irreversible = { ...administration, isIrreversible: true } as const
 /**
  * The row for membership changes. A change is not retried after the leader is lost, because the change may
  * already have been applied.
@@ -215,26 +218,26 @@ export const operations = {
 
   // Encryption.
   EncryptionPreflight: adminQuestion,
-  EnableStorageEnvelope: administration,
-  EnableRaftEnvelope: { ...administration, waitsFor: "election", takes: "cutover" },
+  EnableStorageEnvelope: irreversible,
+  EnableRaftEnvelope: { ...irreversible, waitsFor: "election", takes: "cutover" },
   CutoverDryRun: { ...adminQuestion, runs: "leader", waitsFor: "election", takes: "cutover" },
   RotateDek: { ...administration, waitsFor: "outcome", takes: "proposal" },
   // Do not retry if the request might be in the Raft log. If the first attempt succeeded, the retry would
   // fail with "no such key".
   RetireDek: {
-    ...administration,
+    ...irreversible,
     waitsFor: "nothing",
     takes: "audit",
     repeat: "ifNotProposed",
     holds: { audits: 1 }
   },
-  Rewrite: administration,
+  Rewrite: irreversible,
   SlotAdd: administration,
   SlotsRemove: administration,
   ScrubReadiness: adminQuestion,
   EncryptionRoom: { ...adminQuestion, runs: "member" },
   ScrubPlan: { ...adminQuestion, runs: "leader", takes: "survey" },
-  ScrubMember: { ...ofOneNode, runs: "member", repeat: "untilKnown" },
+  ScrubMember: { ...ofOneNode, isIrreversible: true, runs: "member", repeat: "untilKnown" },
 
   // The purge. A repeated `PurgeBegin` begins another purge, which covers the first.
   PurgeBegin: { ...administration, takes: "proposal" },
@@ -257,7 +260,7 @@ export const operations = {
   MemberPromote: membership,
   MemberRemove: membership,
   LeaderTransfer: membership,
-  UpgradeFinish: administration,
+  UpgradeFinish: irreversible,
   /** This request makes a node trust another member, so only that node's operator may send it. */
   MemberAccept: { ...ofOneNode, role: "operator" },
   MemberClock: { ...adminQuestion, isBetweenMembers: true },
