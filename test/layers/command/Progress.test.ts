@@ -1,9 +1,13 @@
 /** What the line on a terminal says. */
-import { expect, it } from "vitest"
+import { expect, it } from "@effect/vitest"
+import * as Deferred from "effect/Deferred"
+import * as Effect from "effect/Effect"
+import * as TestClock from "effect/testing/TestClock"
 import type { NodeStatus } from "../../../src/domain/api/AdminApi.ts"
 import type { NodeName } from "../../../src/domain/Ids.ts"
 import { logOf, passOf } from "../../../src/layers/command/MemberProgress.ts"
-import { lineOf, Waiting } from "../../../src/layers/command/Progress.ts"
+import { CommandProcess } from "../../../src/layers/command/Process.ts"
+import { lineOf, make, Waiting } from "../../../src/layers/command/Progress.ts"
 
 const mebibyte = 2 ** 20
 it.each([
@@ -55,6 +59,25 @@ it("the progress line measures a node's rate from its first progress report, and
     "n4 receives the log: 40 % of 1,000 entries, 300 entries/s, 2 s left"
   ])
 })
+
+it.effect(
+  "work begins while the query for its size hangs, and a late answer reaches the line",
+  () =>
+    Effect.gen(function* () {
+      const lines: Array<string> = []
+      const stderr = { isTTY: true, write: (text: string) => lines.push(text) }
+      const size = yield* Deferred.make<number>()
+      const progress = yield* make({ unit: "keys" }, Deferred.await(size)).pipe(
+        Effect.provideService(CommandProcess, { stderr } as never)
+      )
+      progress.add(100)
+      yield* TestClock.adjust("2 seconds")
+      expect(lines.at(-1)).toContain("100 keys, 50 keys/s")
+      yield* Deferred.succeed(size, 400)
+      yield* TestClock.adjust("2 seconds")
+      expect(lines.at(-1)).toContain("25 % of 400 keys")
+    })
+)
 
 type Fields = { readonly lastIndex?: number; readonly commitIndex?: number } & Pick<
   Partial<NodeStatus>,
