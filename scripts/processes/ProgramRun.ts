@@ -6,7 +6,7 @@ import { hangMillis } from "./HangGuard.ts"
 const root = join(import.meta.dirname, "../..")
 
 export interface Ended {
-  /** The exit code, or an error message if the program has no exit code. */
+  /** The exit code, or an error message if the program hung or has no exit code. */
   readonly code: number | string | undefined
   readonly stdout: string
   readonly stderr: string
@@ -25,9 +25,14 @@ export const run = (
 ) =>
   new Promise<Ended>((resolve) => {
     const options = { cwd, env: { ...process.env, ...variables }, timeout: hangMillis }
-    const child = execFile(command, args, options, (error, stdout, stderr) =>
-      resolve({ code: child.exitCode ?? error?.message, stdout, stderr })
-    )
+    const child = execFile(command, args, options, (error, stdout, stderr) => {
+      // A program can answer the signal with any exit code. Too much output also gets it killed.
+      const hasHung = child.killed && error?.code !== "ERR_CHILD_PROCESS_STDIO_MAXBUFFER"
+      const code = hasHung
+        ? `${command} has not ended within ${hangMillis} ms`
+        : (child.exitCode ?? error?.message)
+      resolve({ code, stdout, stderr })
+    })
   })
 
 /**

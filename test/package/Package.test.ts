@@ -279,8 +279,8 @@ describe("the npm package", () => {
 })
 
 describe("the npm package, installed in another project,", () => {
-  // At the same time as the examples, of which the longest ones mostly wait.
-  it.concurrent("has the same files when installed from git as from the tarball, and works with the dependency versions that npm picks", async (context) => {
+  // npm builds the whole package in one call. Beside the examples, that can take as long as the hang limit.
+  it("has the same files when installed from git as from the tarball, and works with the dependency versions that npm picks", async (context) => {
     const isReached = await GitInstall.reachesRegistry()
     context.skip(!isReached, "the registry of npm cannot be reached")
     const project = await GitInstall.install(folder)
