@@ -19,7 +19,6 @@ import * as HttpApiBuilder from "effect/http-api/HttpApiBuilder"
 import * as HttpApiMiddleware from "effect/http-api/HttpApiMiddleware"
 import * as Layer from "effect/Layer"
 import * as Redacted from "effect/Redacted"
-import * as Result from "effect/Result"
 import * as Operations from "../../domain/api/Operations.ts"
 import type * as Endpoint from "../../domain/Endpoint.ts"
 import * as Access from "../../domain/grants/Access.ts"
@@ -31,6 +30,7 @@ import * as KvHttpHandlers from "./KvHttpHandlers.ts"
 import * as LoopbackServer from "./LoopbackServer.ts"
 import * as MemoryShares from "./MemoryShares.ts"
 import * as RequestGuard from "./RequestGuard.ts"
+import * as RequestUrl from "./RequestUrl.ts"
 import * as Tickets from "./Tickets.ts"
 import * as Tokens from "./Tokens.ts"
 
@@ -41,12 +41,7 @@ const ticketWatchesMax = 4
 
 type Response = HttpServerResponse.HttpServerResponse
 
-interface Failure {
-  readonly error: string
-  readonly message: string
-}
-
-const failureResponse = (status: number, failure: Failure): Response =>
+const failureResponse = (status: number, failure: KvHttpApi.ErrorBody): Response =>
   HttpServerResponse.jsonUnsafe(failure, { status })
 
 /** A limit on the concurrent requests of one holder. */
@@ -211,7 +206,7 @@ const standardHeaders = HttpRouter.middleware(
 )
 
 /** The failures for the statuses that the router produces without a JSON body. */
-const routerFailures: Readonly<Record<number, Failure>> = {
+const routerFailures: Readonly<Record<number, KvHttpApi.ErrorBody>> = {
   404: { error: "RouteUnknown", message: "there is no such route; /openapi.json lists the routes" },
   405: {
     error: "RequestInvalid",
@@ -234,44 +229,21 @@ const explained = (response: Response): Response => {
   return HttpServerResponse.jsonUnsafe(failure, { status, headers: { allow: headers.allow } })
 }
 
-const isDecodable = (text: string): boolean =>
-  Result.isSuccess(Result.try(() => decodeURIComponent(text)))
-
-/**
- * Returns false if the router would read another name than the caller sent. The router cuts a path at `#`,
- * and takes a parameter literally if it cannot decode that parameter.
- */
-const isReadable = (url: string): boolean => {
-  const [path = ""] = url.split("?", 1)
-  const parameters = url.slice(path.length).split("&")
-  return (
-    !path.includes("#") &&
-    isDecodable(path) &&
-    parameters.every((text) => !/%[\da-f]{2}/i.test(text) || isDecodable(text))
-  )
-}
-
-const unreadableUrl = failureResponse(400, {
-  error: "RequestInvalid",
-  message:
-    "the URL is not percent-encoded UTF-8; write % as %25 and # as %23, or send the key as base64 with ?base64=true"
-})
-
 /** Gives a JSON body to each refusal that no handler produces. */
 const routerRefusals = HttpRouter.middleware(
   (handler) =>
-    Effect.flatMap(HttpServerRequest.HttpServerRequest, ({ url }) =>
-      isReadable(url)
-        ? handler.pipe(
-            Effect.catchCause((cause) =>
-              Cause.hasInterrupts(cause)
-                ? Effect.failCause(cause)
-                : Effect.map(HttpServerError.causeResponse(cause), ([response]) => response)
-            ),
-            Effect.map(explained)
-          )
-        : Effect.succeed(unreadableUrl)
-    ),
+    Effect.flatMap(HttpServerRequest.HttpServerRequest, ({ method, url }) => {
+      const refusal = RequestUrl.refusalOf(method, url)
+      if (refusal !== undefined) return Effect.succeed(failureResponse(400, refusal))
+      return handler.pipe(
+        Effect.catchCause((cause) =>
+          Cause.hasInterrupts(cause)
+            ? Effect.failCause(cause)
+            : Effect.map(HttpServerError.causeResponse(cause), ([response]) => response)
+        ),
+        Effect.map(explained)
+      )
+    }),
   { global: true }
 )
 
@@ -287,16 +259,9 @@ const validation = HttpApiMiddleware.layerSchemaErrorTransform(
   }
 )
 
-/**
- * The pattern that finds the name of a key or lock in a URL. `withWholeNames` escapes any slashes in the
- * name, so that the router treats the whole name as one path segment.
- */
-const nameInPath = /^(\/+v1\/+(?:keys|locks)\/)([^?]*)/i
 const withWholeNames = HttpMiddleware.make((handler) =>
   Effect.updateService(handler, HttpServerRequest.HttpServerRequest, (request) =>
-    request.modify({
-      url: request.url.replace(nameInPath, (_, path, name) => path + name.replaceAll("/", "%2F"))
-    })
+    request.modify({ url: RequestUrl.withWholeName(request.url) })
   )
 )
 
