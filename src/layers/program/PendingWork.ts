@@ -37,15 +37,17 @@ export function find(root: Part, isValid: (value: unknown) => boolean): string |
   const visited = new Set<unknown>()
   for (const part of parts) {
     const { input, stored } = part
-    if (!hasFields(input) || !hasFields(stored) || visited.has(stored)) continue
+    // An object that is on both sides did not pass through the bytes, so it has lost nothing.
+    if (!hasFields(input) || !hasFields(stored) || input === stored || visited.has(stored)) continue
     visited.add(stored)
     const work = describe(input)
     if (work !== undefined && work !== describe(stored) && isValid(rootWith(part, {}))) return work
     const inputs = fieldsOf(input)
     const fields = fieldsOf(stored)
     for (const key of Array.isArray(fields) ? fields.keys() : Object.keys(fields)) {
-      if (hasFields(fields[key]))
-        parts.push({ input: inputs[key], stored: fields[key], place: { parent: part, key } })
+      const field = decodedField(fields, key)
+      if (hasFields(field))
+        parts.push({ input: inputs[key], stored: field, place: { parent: part, key } })
     }
   }
   return undefined
@@ -53,6 +55,10 @@ export function find(root: Part, isValid: (value: unknown) => boolean): string |
 
 const hasFields = (value: unknown): value is object =>
   typeof value === "object" && value !== null && !ArrayBuffer.isView(value)
+
+/** A decoder creates no getter, so a getter is the program's own code, and must not run. */
+const decodedField = (fields: Fields, key: number | string): unknown =>
+  typeof key === "number" ? fields[key] : Object.getOwnPropertyDescriptor(fields, key)?.value
 
 function fieldsOf(value: object): Fields {
   if (Redacted.isRedacted(value)) return { secret: Redacted.value(value) }

@@ -154,4 +154,24 @@ describe("encodeInput", () => {
       expect(encodeInput(value)).toEqual(Result.succeed(encode(value)))
     }
   })
+
+  it("reads neither a shared table nor a getter that a class holds outside its schema", () => {
+    const reads = []
+    const watched = (name) => new Proxy({ cents: 1 }, { get: () => void reads.push(name) })
+    const prices = new Map([[1, watched("table")]])
+    class Line extends Schema.Class("Line")({ article: Schema.Int }) {
+      prices = prices
+      context = { prices }
+      lazy = {
+        get total() {
+          reads.push("getter")
+          return {}
+        }
+      }
+    }
+    const lines = SchemaBytes.make(Schema.Array(Line), "test")
+    const bytes = lines.encodeInput([new Line({ article: 1 })])
+    expect(bytes).toEqual(Result.succeed(Buffer.from('[{"article":1}]')))
+    expect(reads).toEqual([])
+  })
 })
