@@ -63,7 +63,14 @@ export const make = Effect.fnUntraced(function* (
     }
     const dueMillis = clock.agreedMillis()
     if (dueMillis === undefined || engine.intake()._tag === "Shut") return
-    yield* deadlines.expire(deadlines.dueAmong(keys, dueMillis))
+    const expire = Effect.suspend(() => deadlines.expire(deadlines.dueAmong(keys, dueMillis)))
+    // A new leader of an encrypted log registers first. Wait for that event, because the caller's pause
+    // before its next attempt never ends under a test clock.
+    yield* Effect.catchTag(expire, "LeaderNotReady", (failure) =>
+      failure.awaits === "registration"
+        ? Effect.andThen(engine.sealingReady, expire)
+        : Effect.fail(failure)
+    )
   })
   const next = Effect.gen(function* () {
     yield* hasKeys.await
