@@ -30,8 +30,10 @@ export const ofProcess = Effect.fnUntraced(function* (
   let stop: { readonly signal: NodeJS.Signals; readonly timer: NodeJS.Timeout } | undefined
   const onSignal = (signal: NodeJS.Signals): void => {
     const force = (): void => {
-      log(`the node did not stop within ${millis} ms; forcing it to exit`)
-      if (SecretFile.isReading()) endBy(signal)
+      const isReading = SecretFile.isReading()
+      const end = isReading ? hangingReadText(signal) : "forcing it to exit"
+      log(`the node did not stop within ${millis} ms; ${end}`)
+      if (isReading) endBy(signal)
       process.exit(0)
     }
     stop ??= { signal, timer: setTimeout(force, millis) }
@@ -39,10 +41,7 @@ export const ofProcess = Effect.fnUntraced(function* (
   yield* Effect.addFinalizer(
     Effect.fnUntraced(function* () {
       if (yield* hasHangingRead) {
-        const end = stop ? `by ${stop.signal}` : "when the read returns, or by a signal"
-        yield* UrgentWarning.log(
-          `the node is closed, but a read of its KEK or certificate file hangs; the process ends ${end}`
-        )
+        yield* UrgentWarning.log(`the node is closed, but ${hangingReadText(stop?.signal)}`)
         if (stop !== undefined) endBy(stop.signal)
       }
       clearTimeout(stop?.timer)
@@ -57,6 +56,12 @@ const hasHangingRead: Effect.Effect<boolean> = Effect.gen(function* () {
     yield* Effect.sleep(pollMillis)
   return SecretFile.isReading()
 })
+
+function hangingReadText(signal: NodeJS.Signals | undefined): string {
+  const canEndBySignal = signal !== undefined && process.pid !== 1
+  const end = canEndBySignal ? `by ${signal}` : "when the read returns, or by SIGKILL"
+  return `a read of its KEK or certificate file hangs; the process ends ${end}`
+}
 
 /** Returns only in the first process of a container, which the kernel shields from its own signals. */
 function endBy(signal: NodeJS.Signals): void {

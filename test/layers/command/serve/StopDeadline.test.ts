@@ -1,10 +1,19 @@
 /** What does not end holds up no process. */
-import { execFileSync, spawn } from "node:child_process"
+import { execFileSync, spawn, spawnSync } from "node:child_process"
 import { once } from "node:events"
+import { readFileSync } from "node:fs"
 import { join } from "node:path"
-import { expect, it } from "@effect/vitest"
+import { describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as TemporaryDirectory from "../../../../scripts/processes/TemporaryDirectory.ts"
+
+const programOf = (file: string) => join(import.meta.dirname, "../../../support", file)
+const env = { ...process.env, UV_THREADPOOL_SIZE: "1" }
+
+const pipeWithoutWriter = Effect.map(TemporaryDirectory.make("stop"), (directory) => {
+  execFileSync("mkfifo", [join(directory, "pipe")])
+  return join(directory, "pipe")
+})
 
 /** Sends the signal once the program runs, and returns how the program ended. */
 const stop = Effect.fnUntraced(function* (
@@ -12,9 +21,7 @@ const stop = Effect.fnUntraced(function* (
   file: string,
   ...args: Array<string>
 ) {
-  const program = join(import.meta.dirname, "../../../support", file)
-  const env = { ...process.env, UV_THREADPOOL_SIZE: "1" }
-  const child = spawn(process.execPath, [program, ...args], {
+  const child = spawn(process.execPath, [programOf(file), ...args], {
     env,
     stdio: ["ignore", "pipe", "pipe"]
   })
@@ -45,10 +52,27 @@ it.live.each([
   "a process whose read of a secret hangs ends by $by itself, with its node $mode",
   ({ by, line, mode }) =>
     Effect.gen(function* () {
-      const pipe = join(yield* TemporaryDirectory.make("stop"), "pipe")
-      execFileSync("mkfifo", [pipe])
+      const pipe = yield* pipeWithoutWriter
       const { signal, stderr } = yield* stop(by, "ProcessHungRead.ts", pipe, mode)
       expect(signal).toBe(by)
       expect(stderr).toMatch(line)
     })
 )
+
+describe.each(["closed", "stuck"])("the first process of a container, with its node %s", (mode) => {
+  it.live("says that only SIGKILL or the read can end it", (context) =>
+    Effect.gen(function* () {
+      const asFirst = ["--pid", "--fork", "--kill-child"]
+      if (spawnSync("unshare", [...asFirst, "true"]).status !== 0)
+        return context.skip("a PID namespace needs root and `unshare`")
+      const program = [programOf("ProcessHungRead.ts"), yield* pipeWithoutWriter, mode]
+      const child = spawn("unshare", [...asFirst, process.execPath, ...program], { env })
+      yield* Effect.addFinalizer(() => Effect.sync(() => child.kill("SIGKILL")))
+      yield* Effect.promise(() => once(child.stdout, "data"))
+      const children = readFileSync(`/proc/${child.pid}/task/${child.pid}/children`, "utf8")
+      process.kill(Number(children), "SIGTERM")
+      const [line] = yield* Effect.promise(() => once(child.stderr, "data"))
+      expect(String(line)).toContain("the process ends when the read returns, or by SIGKILL")
+    })
+  )
+})
