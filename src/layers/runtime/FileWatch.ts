@@ -137,7 +137,7 @@ function runFirst(): void {
 function warnOfHang({ name }: File): boolean {
   const [watcher] = [...queue.values()].flatMap(({ waiters }) => [...waiters.values()])
   watcher?.warn(
-    `${name}: a read hangs. Until it returns, this process cannot notice a replaced KEK in any file. Check the file's mount`
+    `${name}: a read hangs. Until it returns, this process cannot notice a replaced KEK in any file. Check the file's mount, and whether other work fills Node's thread pool`
   )
   return watcher !== undefined
 }

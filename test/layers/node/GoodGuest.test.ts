@@ -243,7 +243,7 @@ describe.each(kinds)("$kind", (kind) => {
         yield* third.run(KekProvider.use(({ load, peek }) => Effect.all([load, peek!])))
         expect(yield* host.costOf(Host.passSeconds(20))).toMatchObject({ kekReads: 0 })
         expect(lines.of("KekFileUnreadable")).toMatchObject([
-          { detail: expect.stringMatching(/\/a: a read hangs/) }
+          { detail: expect.stringMatching(/\/a: a read hangs.*mount.*thread pool/) }
         ])
         mount.write("c")
         mount.resume()
