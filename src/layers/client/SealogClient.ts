@@ -55,7 +55,8 @@ export interface Options {
 }
 
 const problems = {
-  access: "`access` must be a Redacted string with the content of a file from `sealog access add`",
+  access:
+    "`access` must be the text of a file from `sealog access add`, not its path or its bytes; `SealogClient.layer` takes that text in a Redacted",
   deadline: "`deadline` must be a finite duration that is not negative, such as 30 seconds",
   endpoint:
     "`endpoints` must be an array of strings, each either HOST:PORT, http://HOST:PORT or the path of a socket",

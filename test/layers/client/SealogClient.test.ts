@@ -10,6 +10,7 @@ import * as Logger from "effect/Logger"
 import * as Redacted from "effect/Redacted"
 import * as Tracer from "effect/Tracer"
 import { expectTypeOf } from "vitest"
+import { connect } from "../../../src/client.ts"
 import * as SealogClient from "../../../src/layers/client/SealogClient.ts"
 import type * as Sealog from "../../../src/layers/node/Sealog.ts"
 import { ClusterAdmin } from "../../../src/services/administration/ClusterAdmin.ts"
@@ -34,6 +35,15 @@ describe("the options of a client", () => {
       expect(lines).toEqual([expect.stringContaining("unknown options: timeout")])
     })
   )
+
+  it("ask for the text of an access file, if `connect` gets its path or its bytes", async () => {
+    for (const access of ["shop.access", Buffer.from("{}")]) {
+      await expect(connect({ access })).rejects.toMatchObject({
+        reason: "access",
+        message: expect.stringContaining("must be the text of a file")
+      })
+    }
+  })
 
   it.live("are refused with a reason if invalid, before any connection", () =>
     Effect.gen(function* () {
