@@ -23,6 +23,7 @@ import type { KeyPurpose } from "../../domain/encryption/DataKey.ts"
 import { EncryptionNotBootstrapped, SlotRefused } from "../../domain/encryption/Errors.ts"
 import * as KeySlot from "../../domain/encryption/KeySlot.ts"
 import * as SidecarState from "../../domain/encryption/SidecarState.ts"
+import * as ZeroSlot from "../../domain/encryption/ZeroSlot.ts"
 import * as Unfinished from "../../domain/engine/Unfinished.ts"
 import type { KeyId, Term } from "../../domain/Ids.ts"
 import { invariant } from "../../domain/Invariant.ts"
@@ -104,6 +105,7 @@ export const make = Effect.fnUntraced(function* (
         if (problem !== undefined) return yield* problem
         const wasAlreadyThere = before.some(({ name }) => name === slot.name)
         if (!wasAlreadyThere) yield* rewrap({ turn, term }, (current) => [...current, slot])
+        for (const warning of ZeroSlot.warningsOf(slot)) yield* Effect.logWarning(warning)
         yield* sealIfAlone
         return { index: sidecar.state().rewrappedIndex, wasAlreadyThere }
       })

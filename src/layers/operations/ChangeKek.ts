@@ -13,6 +13,7 @@ import type { EncryptionStatus, SurveyedNode } from "../../domain/api/AdminApi.t
 import type { SuccessOf } from "../../domain/api/Operations.ts"
 import type { KeyEncryptionKey } from "../../domain/encryption/DataKey.ts"
 import { type KeySlot, SlotName } from "../../domain/encryption/KeySlot.ts"
+import * as ZeroSlot from "../../domain/encryption/ZeroSlot.ts"
 import type { KeyId, LogIndex, NodeName } from "../../domain/Ids.ts"
 import * as ReadableError from "../../domain/ReadableError.ts"
 import * as MonotonicClock from "../runtime/MonotonicClock.ts"
@@ -108,7 +109,13 @@ export const make = (
   client: Client,
   options: Options
 ): Procedure.Procedure<Result, Event, Failure> =>
-  Procedure.make((report: Report) => change(client, options, report))
+  Procedure.make(
+    Effect.fnUntraced(function* (report: Report) {
+      const slot = { name: options.name, publicKey: options.kek.slotKey }
+      for (const warning of ZeroSlot.warningsOf(slot)) yield* Effect.logWarning(warning)
+      return yield* change(client, options, report)
+    })
+  )
 
 type Report = Procedure.Report<Event>
 

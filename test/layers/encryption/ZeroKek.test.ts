@@ -1,10 +1,13 @@
 /** SPEC §14: no encryption begins under a wiped KEK, and stores under zeros keep working. */
+import { writeFileSync } from "node:fs"
 import { join } from "node:path"
 import { describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Logger from "effect/Logger"
 import * as Redacted from "effect/Redacted"
+import * as Stream from "effect/Stream"
+import { changeKek, SealogClient } from "../../../src/client.ts"
 import {
   EncryptionAdmin,
   KekProvider,
@@ -21,8 +24,10 @@ import {
 } from "../../../src/index.ts"
 import * as Recovery from "../../../src/layers/operations/Recovery.ts"
 import { MemoryDatabase, SharedLogMemory, SharedNode } from "../../../src/shared.ts"
+import * as CommandInProcess from "../../support/CommandInProcess.ts"
 import { LogLines } from "../../support/LogLines.ts"
 import { temporaryDirectory } from "../../support/ProcessSealog.ts"
+import { servedNodeAt } from "../../support/ServedNode.ts"
 
 const nodeName = NodeName.make("n1")
 const realBytes = () => Buffer.alloc(32, 7)
@@ -173,3 +178,60 @@ it.live(
       expect(lines.warnings).toEqual([])
     })
 )
+
+describe.each([
+  ["zeros", 0, true],
+  ["real", 9, false]
+])("a new KEK that is %s", (_, byte, warns) => {
+  const kekOf = () => new KeyEncryptionKey(Buffer.alloc(32, byte))
+  const saysZeros = (text) => /slot next is all zeros/.test(text)
+  const hasWarned = ({ warnings }) => warnings.some(({ message }) => saysZeros(message))
+  const logged = (lines) => Effect.provide(Logger.layer([lines.logger]))
+  const addSlot = EncryptionAdmin.use((admin) =>
+    admin.addSlot({ name: "next", kind: "node", publicKey: kekOf().slotKey })
+  )
+  // The node cannot load the new KEK, so a change stops after it has added the slot.
+  const change = (procedure) =>
+    Effect.flip(runProcedure(Stream.suspend(() => procedure({ name: "next", kek: kekOf() }))))
+  const served = Effect.gen(function* () {
+    const { address, node } = yield* servedNodeAt({})
+    yield* Effect.provide(
+      EncryptionAdmin.use((admin) => admin.enableStorageEnvelope),
+      node
+    )
+    return address
+  })
+
+  it.live.each(["slot add", "rotate-kek"])(`\`%s\` warns: ${warns}`, (command) =>
+    Effect.gen(function* () {
+      const file = join(yield* temporaryDirectory, "kek")
+      writeFileSync(file, Buffer.alloc(32, byte), { mode: 0o600 })
+      const flags = ["--kek-file", file, "--endpoint", yield* served]
+      const line = ["encryption", ...command.split(" "), "next", ...flags]
+      expect(saysZeros((yield* CommandInProcess.run(line)).stderr)).toBe(warns)
+    })
+  )
+
+  it.live.each([
+    ["addSlot", addSlot],
+    ["changeKek", change(changeKek)]
+  ])(`%s of a client warns in the program's log: ${warns}`, ([_, call]) =>
+    Effect.gen(function* () {
+      const lines = new LogLines()
+      const client = SealogClient.layer({ endpoints: [yield* served] })
+      yield* call.pipe(Effect.provide(client), logged(lines))
+      expect(hasWarned(lines)).toBe(warns)
+    })
+  )
+
+  it.live.each([
+    ["addSlot", addSlot],
+    ["changeKek", change(NodeProcedures.changeKek)]
+  ])(`%s of an embedded node warns in the leader's log: ${warns}`, ([_, call]) =>
+    Effect.gen(function* () {
+      const lines = new LogLines()
+      yield* call.pipe(onNode(yield* temporaryDirectory, real, true), logged(lines))
+      expect(hasWarned(lines)).toBe(warns)
+    })
+  )
+})

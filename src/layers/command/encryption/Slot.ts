@@ -24,6 +24,7 @@ import { KeyEncryptionKey } from "../../../domain/encryption/DataKey.ts"
 import { EncryptionNotBootstrapped, SlotRefused } from "../../../domain/encryption/Errors.ts"
 import { type KeySlot, SlotName } from "../../../domain/encryption/KeySlot.ts"
 import * as RecoveryKey from "../../../domain/encryption/RecoveryKey.ts"
+import * as ZeroSlot from "../../../domain/encryption/ZeroSlot.ts"
 import * as Idempotent from "../../client/Idempotent.ts"
 import type * as RpcClientSocket from "../../client/RpcClientSocket.ts"
 import * as ChangeKek from "../../operations/ChangeKek.ts"
@@ -34,6 +35,7 @@ import * as Listing from "../Listing.ts"
 import * as Output from "../Output.ts"
 import * as Progress from "../Progress.ts"
 import * as RenewKey from "../RenewKey.ts"
+import * as Warnings from "../Warnings.ts"
 import * as Scrub from "./Scrub.ts"
 import * as SlotTables from "./SlotTables.ts"
 
@@ -120,6 +122,11 @@ const fingerprintText = (fingerprint: string | undefined): string =>
     ? `\nalso write down the cluster's fingerprint, which you need to restore a snapshot with only the recovery key: --fingerprint ${fingerprint.slice(0, 32)}`
     : ""
 
+const loadNewKek = (flags: KekSource.KekFlags, name: string) =>
+  Effect.tap(KekSource.load(flags), ({ slotKey: publicKey }) =>
+    Warnings.print(ZeroSlot.warningsOf({ name, publicKey }))
+  )
+
 const addSlot = Effect.fnUntraced(function* (client: Client, slot: KeySlot) {
   const outcome = yield* Progress.untilAnswered(Idempotent.ask(client.addSlot(slot)))
   return { ...slot, ...outcome }
@@ -170,7 +177,7 @@ const add = Command.make(
   { name, recovery, ...KekSource.flags, ...CommandClient.flags },
   Effect.fnUntraced(function* ({ name, recovery, ...flags }) {
     if (recovery) return yield* addRecovery(yield* CommandClient.connect(flags), name)
-    const { slotKey: publicKey } = yield* KekSource.load(flags)
+    const { slotKey: publicKey } = yield* loadNewKek(flags, name)
     const client = yield* CommandClient.connect(flags)
     const outcome = yield* addSlot(client, { name, kind: "node", publicKey })
     const waitsFor = yield* awaitMembers(client, outcome.index)
@@ -240,7 +247,7 @@ export const rotateKek = Command.make(
   "rotate-kek",
   { name, keep, ...KekSource.flags, ...CommandClient.flags },
   Effect.fnUntraced(function* ({ keep, name, ...flags }) {
-    const kek = yield* KekSource.load(flags)
+    const kek = yield* loadNewKek(flags, name)
     const client = yield* CommandClient.connect(flags)
     const json = yield* Progress.rendering(showRemoval(client), (report) =>
       ChangeKek.change(client, { name, kek, keep }, report, report)
