@@ -33,6 +33,7 @@ metadata:
 spec:
   serviceName: sealog
   replicas: 3
+  # A pod becomes ready only once a majority runs, so no pod may wait for another.
   podManagementPolicy: Parallel
   # To upgrade, delete the pods yourself: one at a time, the leader last.
   updateStrategy: { type: OnDelete }

@@ -1,6 +1,6 @@
 /**
- * Checks `/readyz` and `sealog status` while a node waits to join, while it is a member, and after its
- * removal.
+ * Checks `/readyz` and `sealog status` while a node waits to join, while it is a member, after a restart,
+ * and after its removal.
  */
 import { rm } from "node:fs/promises"
 import { assert, describe, it } from "@effect/vitest"
@@ -25,6 +25,45 @@ const until = (port: number, expected: RegExp) =>
   Effect.repeat(readiness(port), { until: ({ text }) => expected.test(text) })
 
 describe("the readiness probe", () => {
+  it.live(
+    "fails after a restart until the member has reached a leader, and never says `starting` again",
+    () =>
+      Effect.gen(function* () {
+        const all = yield* Cluster.places(2)
+        const [port] = yield* keptPorts(1)
+        const flags = Cluster.bootstrapFlags(all)
+        const founders = yield* Cluster.bootstrap(all)
+        for (const place of all) yield* Cluster.put([place], "a", "1")
+        for (const place of all) yield* Cluster.get(place, "a")
+        for (const node of founders) yield* Process.stop(node, "SIGTERM")
+
+        yield* Cluster.serveAt(all[0]!, [...flags, "--metrics-listen", `127.0.0.1:${port}`])
+        const alone = yield* readiness(port!)
+        assert.strictEqual(alone.status, 503)
+        assert.match(alone.text, /^(starting|NoLeader)/)
+        const health = yield* Effect.promise(() => fetch(`http://127.0.0.1:${port}/healthz`))
+        assert.strictEqual(health.status, 200)
+
+        const second = yield* Cluster.serveAt(all[1]!, flags)
+        yield* until(port!, /^ok$/m)
+        yield* Process.stop(second, "SIGKILL")
+        assert.match((yield* readiness(port!)).text, /^(ok|NoLeader)/)
+      })
+  )
+
+  it.live("passes as soon as a single node has printed its ready line", () =>
+    Effect.gen(function* () {
+      const { all, kek } = yield* Cluster.setUp(1)
+      const [port] = yield* keptPorts(1)
+      const flags = [...kek, "--metrics-listen", `127.0.0.1:${port}`]
+      for (const start of ["first", "second"]) {
+        const node = yield* Cluster.serveAt(all[0]!, flags)
+        assert.strictEqual((yield* readiness(port!)).text, "ok\n", `the ${start} start`)
+        yield* Process.stop(node, "SIGTERM")
+      }
+    })
+  )
+
   it.live(
     "reports a node as waiting to join, ready or removed, even if it was removed while down",
     () =>

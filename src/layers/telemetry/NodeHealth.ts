@@ -2,8 +2,8 @@
  * Computes the answers to `/healthz` and `/readyz`, for the whole life of the process.
  *
  * Health says whether to keep the process running. Readiness says whether to send requests to the node. A
- * node becomes ready when it starts to serve clients, and stays ready as long as `NodeStatus` shows no
- * problem.
+ * node becomes ready when it serves clients and has caught up with a leader. It stays ready as long as
+ * `NodeStatus` shows no problem.
  * Proof: `test/layers/telemetry/NodeHealth.test.ts`, `test/e2e/Readiness.test.ts`.
  */
 import type { Unready } from "../../domain/engine/Readiness.ts"
@@ -36,7 +36,7 @@ export class NodeHealth {
     this.node = node
   }
 
-  /** Records that the node has started to serve clients. */
+  /** Records that the node serves clients, and has caught up with a leader. */
   serving(): void {
     this.isServing = true
   }
