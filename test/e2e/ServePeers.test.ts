@@ -39,7 +39,12 @@ describe("a node that is already a member", () => {
       const listening = ["--peer-listen", place.peer]
       yield* stop(yield* serveAt(place, listening), "SIGTERM")
       yield* stop(yield* serveAt(place, [...listening, "--join", place.peer]), "SIGTERM")
-      yield* serveAt(place, [...listening, "--bootstrap", "other=127.0.0.1:1"])
+      const list = ["--bootstrap", "other=127.0.0.1:1"]
+      yield* stop(yield* serveAt(place, [...listening, ...list]), "SIGTERM")
+      const node = yield* serveAt(place, [...listening, ...list, "--join", "127.0.0.1:2"])
+      yield* node.said(
+        /WARN.*only member.* names other\..*--bootstrap is ignored.*--join is ignored/s
+      )
     })
   )
 })

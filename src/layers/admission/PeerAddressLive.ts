@@ -9,6 +9,9 @@
  * Any other change of address is refused, because peers would keep dialling the old address.
  *
  * Without pins, members are identified by address alone, so the node listens only on loopback addresses.
+ *
+ * A cluster's only member warns if its command line names other nodes, because each of them may have been
+ * restored too (SPEC §16).
  * Proof: `test/layers/admission/PeerAddress.test.ts`, `test/e2e/Cluster.test.ts`.
  */
 import * as Effect from "effect/Effect"
@@ -39,6 +42,8 @@ export interface Options {
   readonly listen?: Endpoint.Endpoint | undefined
   /** The node's address in the bootstrap list. */
   readonly listed?: Endpoint.Endpoint | undefined
+  /** The other nodes that `--bootstrap` or `--join` names. */
+  readonly otherNodes?: ReadonlyArray<string> | undefined
 }
 
 const make = Effect.fnUntraced(function* (options: Options) {
@@ -55,7 +60,8 @@ const make = Effect.fnUntraced(function* (options: Options) {
   return { address, listen }
 })
 
-const resolveAddress = Effect.fnUntraced(function* ({ given: ownAddress, listed }: Options) {
+const resolveAddress = Effect.fnUntraced(function* (options: Options) {
+  const { given: ownAddress, listed, otherNodes = [] } = options
   const { memberId } = yield* Boot
   const state = yield* AppliedState
   const { reader } = yield* RaftLogStore
@@ -70,6 +76,8 @@ const resolveAddress = Effect.fnUntraced(function* ({ given: ownAddress, listed 
     if (address === undefined) return yield* new PeerAddressUnknown()
     return { address, isKnownByKey, isEmpty: true, isRemoved: false } as const
   }
+  if (membersById.size === 1 && otherNodes.length > 0)
+    yield* Effect.logWarning(loneWarningOf(otherNodes))
   const recordedText = own.address && Endpoint.format(own.address)
   const givenText = ownAddress && Endpoint.format(ownAddress)
   if (givenText === undefined || givenText === recordedText)
@@ -80,6 +88,9 @@ const resolveAddress = Effect.fnUntraced(function* ({ given: ownAddress, listed 
     return { address: ownAddress, isKnownByKey, isEmpty: false, isRemoved: false } as const
   return yield* new PeerAddressDiffers({ given: givenText, known: recordedText ?? "" })
 })
+
+const loneWarningOf = (otherNodes: ReadonlyArray<string>): string =>
+  `this node is the only member of its cluster, but its bootstrap list or join address names ${otherNodes.join(", ")}. After a restore, the other nodes must join this node with empty directories. If you restored on each node, they are now separate clusters: stop the clients, keep one node, export any new writes from the others, and let those join with empty directories. If this node is meant to run alone, remove that setting`
 
 /**
  * Updates `membersById` from the membership entries that are in the log but not applied yet. A later entry

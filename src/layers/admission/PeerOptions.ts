@@ -7,7 +7,7 @@
  * not need the settings for founding or joining. For such a node, some errors are deferred: they are raised
  * only if the node turns out not to belong to a cluster yet.
  *
- * Proof: `test/e2e/ServePeers.test.ts`.
+ * Proof: `test/layers/admission/PeerOptions.test.ts`, `test/e2e/ServePeers.test.ts`.
  */
 import { existsSync } from "node:fs"
 import { join as joinPath } from "node:path"
@@ -140,8 +140,41 @@ export type Refusal = Effect.Error<ReturnType<typeof peersOf>>
 
 /** Validates the settings. Founding or joining across machines requires a secret or an invitation. */
 export const peersOf = Effect.fnUntraced(function* (settings: PeerSettings) {
+  const plan = yield* settings.bootstrap !== undefined && settings.join !== undefined
+    ? planTwoWays(settings)
+    : planOneWay(settings)
+  const otherNodes = otherNodesOf(settings, plan.address.given)
+  return { ...plan, address: { ...plan.address, otherNodes } }
+})
+
+/** Returns the other nodes that the settings name: listed nodes by name, and the node to join by address. */
+const otherNodesOf = (
+  { bootstrap = [], join, nodeName: own }: PeerSettings,
+  ownAddress: Endpoint.Endpoint | undefined
+): ReadonlyArray<string> => {
+  const names = bootstrap.map(({ nodeName }) => nodeName).filter((name) => name !== own)
+  if (names.length > 0 || join === undefined) return names
+  const target = Endpoint.format(Endpoint.toBind(join.target))
+  const address = ownAddress ?? bootstrap[0]?.address
+  return address !== undefined && Endpoint.format(address) === target ? [] : [target]
+}
+
+/**
+ * A member starts with both `--bootstrap` and `--join` if it would start with either. The list is tried
+ * first, because a founder may still need its address and its secret. A new node is refused.
+ */
+const planTwoWays = Effect.fnUntraced(function* (settings: PeerSettings) {
+  const refusal = new TwoWaysIntoCluster()
+  if (!hasLog(settings.directory)) return yield* refusal
+  const plan = yield* Effect.catch(planOneWay({ ...settings, join: undefined }), () =>
+    planOneWay({ ...settings, bootstrap: undefined, bootstrapSecret: undefined })
+  )
+  const failure = new AdmissionRefused({ by: "--join", reason: refusal.message })
+  return { ...plan, admission: deferRefusal(failure) }
+})
+
+const planOneWay = Effect.fnUntraced(function* (settings: PeerSettings) {
   const { bootstrap, join, peerAdvertise, peerListen } = settings
-  if (bootstrap !== undefined && join !== undefined) return yield* new TwoWaysIntoCluster()
   if (bootstrap === undefined && settings.bootstrapSecret !== undefined) {
     return yield* new BootstrapMissing()
   }

@@ -79,13 +79,13 @@ export const command = Command.make(
         ...(yield* SkipDamaged.report(result)),
         ...(incomplete && { ...jsonOf(incomplete), missingTo: incomplete.missingTo })
       },
-      text: `${into} has ${keyCount} keys, recovered from ${nodeName}'s ${source} up to entry ${lastIndex}${open}\n${missing}\nthis is a new cluster: start ${nodeName} on this directory, then let other nodes join with empty directories; never start the old members again${Snapshot.accessNote(keepsAccess, result)}`
+      text: `${into} has ${keyCount} keys, recovered from ${nodeName}'s ${source} up to entry ${lastIndex}${open}\n${missing}\nthis is a new cluster, so recover on one node only: start ${nodeName} on this directory, then let other nodes join with empty directories; never start the old members again${Snapshot.accessNote(keepsAccess, result)}`
     })
     yield* Warnings.print(warningsOf(into, result))
     if (incomplete !== undefined) return yield* new AnswerTellsFailure({ cause: incomplete })
   })
 ).pipe(
   Command.withDescription(
-    "Create a new cluster from a surviving member, after the majority is lost"
+    "Create a new cluster from a surviving member, on one node only, after the majority is lost"
   )
 )

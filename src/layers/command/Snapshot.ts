@@ -204,11 +204,15 @@ const restore = Command.make(
         from: jsonOf(head),
         ...(yield* SkipDamaged.report(result))
       },
-      text: `${directory} has ${keyCount} keys, restored from ${textOf(head)}${authenticated ? "" : `; ${unauthenticatedNote}`}\nthis is a new cluster: start ${nodeName} on this directory with \`sealog serve\`${kek}, then let the other nodes join with empty directories${accessNote(keepsAccess, result)}`
+      text: `${directory} has ${keyCount} keys, restored from ${textOf(head)}${authenticated ? "" : `; ${unauthenticatedNote}`}\nthis is a new cluster, so restore on one node only: start ${nodeName} on this directory with \`sealog serve\`${kek}, then let the other nodes join with empty directories${accessNote(keepsAccess, result)}`
     })
     yield* Warnings.print(SnapshotRestore.warningsOf(directory, result))
   })
-).pipe(Command.withDescription("Create the data directory of a new cluster from a snapshot"))
+).pipe(
+  Command.withDescription(
+    "Create the data directory of a new cluster from a snapshot, on one node only"
+  )
+)
 
 /**
  * Asks the cluster for a proof of the rewrapped file's origin. A restore can verify this proof.

@@ -161,6 +161,9 @@ export interface ProgramOptions {
 /**
  * Creates the data directory of a new cluster from a snapshot, like `sealog snapshot restore`. The node in
  * that directory is the only member at first. Run the procedure with `runProcedure`.
+ *
+ * Restore on one node only, because each restore creates a separate cluster. The other members then join
+ * with empty directories.
  */
 export const restoreSnapshot = (
   options: ProgramOptions

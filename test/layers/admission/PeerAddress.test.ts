@@ -2,6 +2,7 @@
 import { describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
+import * as Logger from "effect/Logger"
 import * as Endpoint from "../../../src/domain/Endpoint.ts"
 import {
   type LogIndex,
@@ -19,6 +20,7 @@ import { Boot } from "../../../src/services/admission/Boot.ts"
 import { PeerAddress } from "../../../src/services/admission/PeerAddress.ts"
 import { AppliedState } from "../../../src/services/engine/AppliedState.ts"
 import { RaftLogStore } from "../../../src/services/storage/RaftLogStore.ts"
+import { LogLines } from "../../support/LogLines.ts"
 import { incarnationOf, openingOf } from "../../support/PeerIdentities.ts"
 
 const at = (text: string) => Endpoint.parse(text)!
@@ -143,6 +145,38 @@ describe("the peer address that a starting node chooses for itself", () => {
         const refused = resolveAddress(coming, { given: at("127.0.0.1:3") })
         expect((yield* Effect.flip(refused))._tag, "somebody is coming").toBe("PeerAddressDiffers")
       }
+    })
+  )
+})
+
+describe("a node whose flags name other nodes", () => {
+  const [one, two] = [memberAt(1, "127.0.0.1:1"), memberAt(2, "127.0.0.1:2")]
+  const warningsOf = Effect.fnUntraced(function* (known: Known, otherNodes: ReadonlyArray<string>) {
+    const lines = new LogLines()
+    const options = { listed: at("127.0.0.1:2"), otherNodes }
+    yield* Effect.provide(resolveAddress(known, options), Logger.layer([lines.logger]))
+    return lines.warnings.map(({ message }) => message)
+  })
+
+  it.effect("warns if it is the only member, and says how to get one cluster", () =>
+    Effect.gen(function* () {
+      const restored = { applied: [memberAt(2, undefined)] }
+      expect(yield* warningsOf(restored, ["n1", "n3"])).toEqual([
+        expect.stringMatching(/names n1, n3\. .*empty directories\. If you restored on each node/)
+      ])
+      expect(yield* warningsOf(restored, [])).toEqual([])
+    })
+  )
+
+  it.effect.each<readonly [string, Known]>([
+    ["has other members", { applied: [one, two] }],
+    ["has founded a cluster, and applied nothing", { log: [two, one] }],
+    ["has founded a cluster, and applied only its own entry", { applied: [two], log: [two, one] }],
+    ["was admitted, and has no log yet", {}],
+    ["was admitted, and has only the founder's entry", { applied: [one], log: [one] }]
+  ])("does not warn if it %s", ([, known]) =>
+    Effect.gen(function* () {
+      expect(yield* warningsOf(known, ["n1"])).toEqual([])
     })
   )
 })
