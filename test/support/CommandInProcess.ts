@@ -30,6 +30,8 @@ import { CommandProcess } from "../../src/layers/command/Process.ts"
 export type Given = Pick<Launch, "environment" | "input"> & {
   /** Replaces 127.0.0.1:7070, where a developer's own node may listen. */
   readonly defaultTarget?: Target.Target
+  /** Puts the command at a terminal. Runs when the command asks its one question, and returns the answer. */
+  readonly answer?: () => string
   /** Replaces services that have a default, such as the clock. */
   readonly services?: Context.Context<never>
 }
@@ -84,10 +86,17 @@ const trackFibers = () => {
 
 const begin = (
   line: ReadonlyArray<string>,
-  { defaultTarget = noNode, environment, input, services = Context.empty() }: Given
+  { answer, defaultTarget = noNode, environment, input, services = Context.empty() }: Given
 ) => {
   const [stdout, stderr] = [captureOutput(), captureOutput()]
-  const stdin = Readable.from(input === undefined ? [] : [Buffer.from(input)])
+  const stdin = Readable.from(
+    (function* () {
+      if (input !== undefined) yield Buffer.from(input)
+      if (answer !== undefined) yield Buffer.from(`${answer()}\n`)
+    })()
+  )
+  if (answer !== undefined)
+    for (const stream of [stdin, stderr.stream]) Object.assign(stream, { isTTY: true })
   const process: CommandProcess = {
     argv: [globalThis.process.execPath, "sealog", ...line],
     env: { ...globalThis.process.env, ...environment },

@@ -29,6 +29,8 @@ import * as RestartFindings from "../../../src/layers/client/RestartFindings.ts"
 import * as RpcClientSocket from "../../../src/layers/client/RpcClientSocket.ts"
 import * as UiActions from "../../../src/layers/http/UiActions.ts"
 import * as UiEncryption from "../../../src/layers/http/UiEncryption.ts"
+import * as EncryptEverything from "../../../src/layers/operations/EncryptEverything.ts"
+import * as EncryptionAudit from "../../../src/layers/operations/EncryptionAudit.ts"
 import { Telemetry } from "../../../src/services/telemetry/Telemetry.ts"
 import * as CommandInProcess from "../../support/CommandInProcess.ts"
 import { LogLines } from "../../support/LogLines.ts"
@@ -88,6 +90,47 @@ describe("while a member reports RestartUnsafe", () => {
           expect(yield* sealog(line), line).toMatchObject(warned)
         expect(yield* sealog("snapshot save --out", file)).toMatchObject(warned)
       })
+  )
+
+  it.live("`encryption enable` saves no backup if the finding began during its question", () =>
+    Effect.gen(function* () {
+      const { address, file, raise } = yield* serve
+      const line = ["encryption", "enable", "--backup", file, "--endpoint", address]
+      const answer = () => Effect.runSync(Effect.as(raise, "y"))
+      const { code, stderr } = yield* CommandInProcess.run(line, { answer })
+      expect([code, stderr.split("[y/N]")[1], existsSync(file)]).toEqual([1, finding, false])
+    })
+  )
+
+  it.live("an operator's encryption stops before a second scrub, and a program warns", () =>
+    Effect.gen(function* () {
+      /** The member takes its files for scrubbed, and the finding begins during the audit that disagrees. */
+      const scrubbedEarly = Effect.gen(function* () {
+        const { client, raise, sealog } = yield* serve
+        yield* sealog("kv put a plaintext")
+        for (const step of ["enable-storage-envelope", "enable-raft-envelope"])
+          yield* sealog("encryption", step)
+        const scrubPlan = (again: boolean) =>
+          Effect.map(client.scrubPlan(again), (plan) => ({
+            ...plan,
+            members: plan.members.map((member) => ({ ...member, isClean: !again }))
+          }))
+        const scrubMember: typeof client.scrubMember = (id, again) =>
+          again ? client.scrubMember(id, again) : Effect.succeed({ wasClean: true } as never)
+        return {
+          ...client,
+          scrubPlan,
+          scrubMember,
+          clusterAudit: Effect.tap(client.clusterAudit, raise)
+        }
+      })
+      const client = yield* scrubbedEarly
+      const refusal = yield* Effect.flip(runProcedure(EncryptEverything.make(client)))
+      expect(refusal._tag).toBe("RestartUnsafe")
+      expect(EncryptionAudit.isClean(yield* client.clusterAudit)).toBe(false)
+      const program = runProcedure(EncryptEverything.makeForProgram(yield* scrubbedEarly))
+      expect(yield* warningsDuring(program)).toEqual([finding])
+    })
   )
 
   it.live(

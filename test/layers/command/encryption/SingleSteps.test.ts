@@ -68,6 +68,8 @@ it.live(
       for (const step of ["status", ...steps]) {
         const isEncrypted = step === "rewrite"
         yield* sealog("encryption", step)
+        // From the first step on, the backup has encrypted rows beside its plaintext ones.
+        expect(yield* sealog("kv", "put", `after/${step}`, "v")).toMatchObject({ code: 0 })
         yield* sealog("snapshot", "save", "--out", at(step))
         const flags = [
           "--name",
