@@ -4,7 +4,7 @@ import * as session from "./session.js"
 
 /** @typedef {import("../UiActions.ts").ActionResult} ActionResult */
 /** @typedef {{ title: string, text: string, go: string, action: object, rehearse?: boolean }} Proposal */
-/** @typedef {Proposal & { closesOnSuccess?: boolean }} Plan */
+/** @typedef {Proposal & { checksRoom?: boolean, closesOnSuccess?: boolean }} Plan */
 
 const dialog = /** @type {HTMLDialogElement} */ (at("dialog"))
 const start = /** @type {HTMLButtonElement} */ (at("dialog-go"))
@@ -45,17 +45,22 @@ const go = async (plan) => {
   if (start.hidden) at("dialog-close").focus()
 }
 
-/** @param {Plan} plan */
-const rehearse = async (plan) => {
+/** Shows what the user must know before confirming. Only a failed dry run forbids it. @param {Plan} plan */
+const prepare = async (plan) => {
+  start.disabled = true
   result.textContent = "Asking every node…"
-  const reply = await ask({ _tag: "Rehearse" })
+  const [rehearsal, room] = await Promise.all([
+    plan.rehearse === true ? ask({ _tag: "Rehearse" }) : undefined,
+    plan.checksRoom === true ? ask({ _tag: "CheckRoom" }) : undefined
+  ])
   if (current !== plan) return
-  result.replaceChildren(...withCode(reply.message ?? reply.text))
-  const nodes = reply.nodes ?? []
+  const texts = new Set([rehearsal, room].map((reply) => reply?.message ?? reply?.text))
+  result.replaceChildren(...withCode([...texts].filter(Boolean).join(". ")))
+  const nodes = rehearsal?.nodes ?? []
   at("dialog-nodes").replaceChildren(
     ...nodes.map(({ answer, name }) => made("li", { children: withCode(`${name}: ${answer}`) }))
   )
-  start.disabled = reply.isPossible !== true
+  start.disabled = rehearsal !== undefined && rehearsal.isPossible !== true
 }
 
 /** Opens the dialog. If the user confirms, runs the action and shows the result. @param {Plan} plan */
@@ -67,10 +72,10 @@ const propose = (plan) => {
   result.textContent = ""
   start.textContent = plan.go
   start.hidden = false
-  start.disabled = plan.rehearse === true
+  start.disabled = false
   start.onclick = () => go(plan)
+  if (plan.rehearse === true || plan.checksRoom === true) prepare(plan)
   dialog.showModal()
-  if (plan.rehearse === true) rehearse(plan)
 }
 
 /**
