@@ -15,6 +15,20 @@ tests:
             exp_annotations:
               summary: n1 has repaired damage in its data within the last day
               do: Check the node's disk. The node repairs itself only once a day.
+  # The journal of n1 stalls for a moment.
+  - interval: 15s
+    input_series:
+      - { series: 'sealog_access_log_lost_lines_total{job="sealog",node="n1"}', values: 0x8 40x80 }
+    alert_rule_test:
+      - { eval_time: 2m, alertname: SealogAccessLogLosesLines }
+      - eval_time: 3m
+        alertname: SealogAccessLogLosesLines
+        exp_alerts:
+          - exp_labels: { severity: warning, job: sealog, node: n1 }
+            exp_annotations:
+              summary: n1 has lost lines of its access log
+              do: Check the journal, pipe or disk that takes the node's stderr, or pass narrower prefixes to --log-access.
+      - { eval_time: 20m, alertname: SealogAccessLogLosesLines }
   # The KEK file of n1 is replaced.
   - interval: 15s
     input_series:

@@ -45,6 +45,8 @@ export interface Operation<in Payload = never> {
   readonly role: Role | "call" | "operator"
   /** Returns the keys that the operation reads or writes. They must all begin with the client's prefix. */
   readonly keys?: (payload: Payload) => ReadonlyArray<Span.Span>
+  /** The operation names no key, but can reveal or delete any. The access log records each such request. */
+  readonly canReachAnyKey?: true
   /** Only members send this operation to each other. The client libraries do not offer it. */
   readonly isBetweenMembers?: true
   /**
@@ -195,7 +197,7 @@ export const operations = {
   LeaseGrant: lease,
   LeaseKeepAlive: lease,
   LeaseList: lease,
-  LeaseRevoke: lease,
+  LeaseRevoke: { ...lease, canReachAnyKey: true },
 
   // The state of nodes.
   AdminStatus: status,
@@ -213,7 +215,7 @@ export const operations = {
   ClusterCheck: { ...adminQuestion, holds: { audits: 1 } },
   CheckHealth: { ...adminQuestion, isBetweenMembers: true },
   CheckScan: { ...adminQuestion, isBetweenMembers: true },
-  CheckPage: { ...adminQuestion, isBetweenMembers: true },
+  CheckPage: { ...adminQuestion, isBetweenMembers: true, canReachAnyKey: true },
   CheckVerdict: { ...adminQuestion, isBetweenMembers: true },
 
   // Encryption.
@@ -248,6 +250,7 @@ export const operations = {
   SnapshotSave: {
     ...question,
     role: "backup",
+    canReachAnyKey: true,
     waitsFor: "election",
     repeat: "never",
     holds: { snapshots: 1 }

@@ -211,6 +211,30 @@ export const kekPkcs11 = textFlag("kek-pkcs11").pipe(
   Flag.optional
 )
 
+/** A stray comma must not become the empty prefix, which would log every name. */
+const prefixList = Schema.String.check(
+  Schema.makeFilter(
+    (text) =>
+      prefixesIn(text).every((prefix) => prefix !== "") ||
+      "Expected comma-separated prefixes, none of them empty; to log every name, pass --log-access ''"
+  )
+)
+
+const prefixesIn = (text: string): ReadonlyArray<string> =>
+  text.trim() === "" ? [] : text.split(",").map((prefix) => prefix.trim())
+
+export const logAccess: Flag.Flag<ReadonlyArray<string>> = Flag.String("log-access").pipe(
+  Flag.withMetavar("PREFIX"),
+  Flag.withDescription(
+    "Log which client requests or changes which key with this prefix; can be repeated"
+  ),
+  Flag.atLeast(1),
+  Flag.withFallbackConfig(
+    Config.map(Config.schema(prefixList, variableOf("log-access")), prefixesIn)
+  ),
+  Flag.withDefault([])
+)
+
 const logFormats = ["text", "json"] as const
 export const logFormat = Flag.Literals("log-format", logFormats).pipe(
   Flag.withFallbackConfig(Config.Literals(logFormats, variableOf("log-format"))),

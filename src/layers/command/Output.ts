@@ -98,13 +98,15 @@ export const part = (content: string | Uint8Array): Effect.Effect<void, Error> =
     })
   )
 
-/** Returns a function that writes one log line to stderr without waiting. */
-export const logger: Effect.Effect<(text: string) => void> = Effect.map(
+/** Writes one log line to stderr without waiting. Calls `onLoss` if the write fails. */
+export type WriteLine = (text: string, onLoss?: () => void) => void
+
+export const logger: Effect.Effect<WriteLine> = Effect.map(
   CommandProcess,
-  (process) => (text) => {
+  (process) => (text, onLoss) => {
     const { stderr } = process
     listen(stderr)
-    stderr.write(`${PrintableText.lines(text)}\n`)
+    stderr.write(`${PrintableText.lines(text)}\n`, onLoss && ((error) => error && onLoss()))
   }
 )
 

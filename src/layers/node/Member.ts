@@ -87,6 +87,11 @@ export interface Options extends Sealog.LmdbOptions {
   /** The address at which clients reach this node, if it differs from `listen`. */
   readonly advertise?: string | undefined
   /**
+   * Logs which client asks for which key under these prefixes, and each change that this member confirms. The
+   * lines go to your Effect logger, with the names in plaintext. Your program's own calls are not logged.
+   */
+  readonly logAccess?: ReadonlyArray<string> | undefined
+  /**
    * The PEM files of a certificate, for clients that do not verify the cluster by its fingerprint. The files
    * are reloaded when they change.
    */
@@ -249,9 +254,13 @@ const parse = Effect.fnUntraced(function* (options: Options) {
       "the whole invitation that `sealog member invite` printed after `--join`"
     )
   }
+  if (!isPrefixList(options.logAccess ?? [])) {
+    return yield* invalid("logAccess", 'an array of prefixes, such as ["secrets/"]')
+  }
   return {
     bootstrap,
     bootstrapSecret: options.bootstrapSecret,
+    logAccess: options.logAccess ?? [],
     join,
     peerListen: yield* endpointOf(options, "peerListen"),
     peerAdvertise: yield* endpointOf(options, "peerAdvertise"),
@@ -262,6 +271,9 @@ const parse = Effect.fnUntraced(function* (options: Options) {
 
 const invalid = (option: string, expected: string) =>
   Effect.fail(new OptionInvalid({ option, expected }))
+
+const isPrefixList = (list: unknown): boolean =>
+  Array.isArray(list) && list.every((text) => typeof text === "string" && text.isWellFormed())
 
 const textOf = (text: string | Redacted.Redacted): string =>
   String(Redacted.isRedacted(text) ? Redacted.value(text) : text)

@@ -33,6 +33,7 @@ const memberNames = [
   "peerAdvertise",
   "listen",
   "advertise",
+  "logAccess",
   "tls"
 ]
 

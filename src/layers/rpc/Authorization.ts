@@ -24,6 +24,7 @@ import { AccessAdmin } from "../../services/administration/AccessAdmin.ts"
 import { RequestCaller } from "../../services/rpc/RequestCaller.ts"
 import { Telemetry } from "../../services/telemetry/Telemetry.ts"
 import * as OpenRequests from "../socket/OpenRequests.ts"
+import { AccessLog } from "./AccessLog.ts"
 import * as AdminEventFields from "./AdminEventFields.ts"
 import { CallAuthorizer } from "./CallAuthorizer.ts"
 import { type ClientQuotas, makeInFlightLimit } from "./ClientQuotas.ts"
@@ -58,6 +59,7 @@ const make = Effect.gen(function* () {
   const { report } = yield* Telemetry
   const countRequest = yield* makeInFlightLimit
   const logDenial = yield* DeniedRequests.make
+  const withAccessLog = yield* AccessLog
   const serveFrame = yield* makeServeFrame(logDenial)
 
   /**
@@ -91,7 +93,7 @@ const make = Effect.gen(function* () {
 
   return AuthMiddleware.of((work, { headers, payload, rpc }) =>
     Effect.withFiber((fiber) => {
-      const handler = fiber.getRef(OpenRequests.Current)?.track(work) ?? work
+      const tracked = fiber.getRef(OpenRequests.Current)?.track(work) ?? work
       const request = rpc._tag
       const isFromMember = fiber.getRef(ConnectionKind) === "member"
       const identity = isFromMember
@@ -99,6 +101,7 @@ const make = Effect.gen(function* () {
         : fiber.getRef(RequestCaller)
       const caller = identity._tag === "Anybody" && isClosed() ? stranger : identity
       const incoming = { caller, request, payload }
+      const handler = withAccessLog?.(tracked, incoming, headers) ?? tracked
       const tooMany = countRequest(fiber, incoming)
       if (tooMany !== undefined) {
         return Schema.is(rpc.errorSchema)(tooMany)

@@ -24,6 +24,7 @@ import type * as Endpoint from "../../domain/Endpoint.ts"
 import { NodeStatus } from "../../services/node/NodeStatus.ts"
 import * as ServiceSpans from "../decorators/ServiceSpans.ts"
 import * as Periodic from "../runtime/Periodic.ts"
+import * as AccessLog from "./AccessLog.ts"
 import * as Authorization from "./Authorization.ts"
 import * as ClientConnections from "./ClientConnections.ts"
 import * as ClientQuotas from "./ClientQuotas.ts"
@@ -126,18 +127,24 @@ const drainFirst = Layer.effectDiscard(
   })
 )
 
+export interface Options extends Omit<Listeners.Options, "listen"> {
+  /** The prefixes of the access log. */
+  readonly logAccess?: ReadonlyArray<string> | undefined
+}
+
 /**
  * Provides the RPC server. Give it the services of `NodeFront`, which forward requests to the leader and
  * retry them during an election.
  */
 export const layer = (
   listen: Endpoint.Endpoint | undefined,
-  options: Omit<Listeners.Options, "listen"> = {}
+  { logAccess = [], ...options }: Options = {}
 ): Layer.Layer<SocketServer.SocketServer, ListenFailure | ListenRefused, Handlers.Services> =>
   drainFirst.pipe(
     Layer.provide(server),
     Layer.provideMerge(listening({ listen, ...options })),
     Layer.provide(authorization),
+    Layer.provide(Layer.effect(AccessLog.AccessLog, AccessLog.make(logAccess))),
     Layer.provide([Drain.layer, ClientConnections.layer]),
     Layer.provide([ClientQuotas.layer, ResponseBudget.layer, ServiceSpans.serverTracer])
   )

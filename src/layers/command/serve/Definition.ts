@@ -38,6 +38,7 @@ export const command = Command.make(
     compactionEntries: Flags.compactionEntries,
     compactionTailEntries: Flags.compactionTailEntries,
     keyDays: Flags.keyDays,
+    logAccess: Flags.logAccess,
     logFormat: Flags.logFormat,
     otlpEndpoint: Flags.otlpEndpoint
   },

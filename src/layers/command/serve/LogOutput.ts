@@ -4,8 +4,8 @@
  * Lines are buffered until the node has passed its startup checks and is serving. If the start fails, the
  * buffer is dropped, so the error is the only output (`command/Failure`). There is one exception: if the node
  * has to wait for other nodes, it says so at once, because the operator may have to act.
- * `UrgentWarning` does the same for other problems.
- * Proof: `test/e2e/Log.test.ts`, `test/e2e/Serve.test.ts`.
+ * `UrgentWarning` does the same for other problems. A line of the access log is never buffered or filtered.
+ * Proof: `test/e2e/Log.test.ts`, `test/e2e/Serve.test.ts`, `test/e2e/AccessLog.test.ts`.
  */
 
 import * as Effect from "effect/Effect"
@@ -14,7 +14,10 @@ import * as Logger from "effect/Logger"
 import type { LogLevel } from "effect/LogLevel"
 import * as References from "effect/References"
 import type { NodeEventTag } from "../../../domain/telemetry/NodeEvent.ts"
+import { CountLoss } from "../../rpc/AccessLines.ts"
 import { IsUrgent } from "../../runtime/UrgentWarning.ts"
+import * as Output from "../Output.ts"
+import { CommandProcess } from "../Process.ts"
 
 export type LogFormat = "text" | "json"
 
@@ -45,12 +48,32 @@ export interface LogOutput {
 export interface Options {
   readonly format: LogFormat
   readonly isLogged: (level: LogLevel) => boolean
-  readonly write: (line: string) => void
+  readonly write: Output.WriteLine
 }
+
+/** Node.js has no public way to set the mode of a pipe or a socket. A file has no handle. */
+interface WithHandle {
+  readonly _handle?: { readonly setBlocking?: (isBlocking: boolean) => void } | null
+}
+
+/**
+ * Writes to stderr, and never waits for a pipe. All processes that share a pipe share its mode, and the start
+ * of a child such as `--kek-command` makes the pipe blocking. So each write sets the mode again.
+ */
+export const toStderr: Effect.Effect<Output.WriteLine> = Effect.gen(function* () {
+  const { stderr } = yield* CommandProcess
+  const write = yield* Output.logger
+  return (line, onLoss) => {
+    if (stderr.isTTY !== true) (stderr as WithHandle)._handle?.setBlocking?.(false)
+    write(line, onLoss)
+  }
+})
 
 export function make({ format, isLogged, write }: Options): LogOutput {
   let buffer: Array<string> | undefined = []
   const logger = Logger.make((options) => {
+    const countLoss = options.fiber.getRef(CountLoss)
+    if (countLoss !== undefined) return write(formats[format].log(options), countLoss)
     if (!isLogged(options.logLevel)) return
     const line = formats[format].log(options)
     if (buffer === undefined || isWaitingEvent(options) || options.fiber.getRef(IsUrgent))
