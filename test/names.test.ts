@@ -35,8 +35,8 @@ const foreignFlags: Readonly<Record<string, string>> = {
   "docs/operate/http.md": "--oauth2-bearer",
   "docs/operate/kek.md": `--ciphertext-blob --ciphertext-file --key --key-id --keyring --location --output
     --plaintext --plaintext-file --query`,
-  "docs/operate/kubernetes.md":
-    "--current --for --from-file --namespace --previous --replicas --timeout --wait",
+  "docs/operate/kubernetes.md": `--current --dry-run --for --force --from-file --namespace --patch-file --previous
+    --replicas --timeout --wait`,
   "docs/operate/monitor.md": "--collector",
   "docs/operate/systemd.md": "--collector --now --reference",
   "docs/operate/troubleshooting.md": "--previous",

@@ -2,7 +2,7 @@
  * `deploy/kubernetes.yaml` passes the Kubernetes schemas, and its resources refer to each other correctly.
  * Nodes started with its settings, on hosts named like its pods, behave as the manual describes.
  */
-import { readFileSync, rmSync } from "node:fs"
+import { globSync, readFileSync, rmSync, statSync } from "node:fs"
 import { join } from "node:path"
 import { assert, describe, expect, it, type TestContext } from "@effect/vitest"
 import * as Effect from "effect/Effect"
@@ -11,10 +11,13 @@ import * as NodeProcess from "../../scripts/processes/NodeProcess.ts"
 import * as TemporaryDirectory from "../../scripts/processes/TemporaryDirectory.ts"
 import { version } from "../../src/domain/Version.ts"
 import * as Hosts from "../machines/Hosts.ts"
+import * as Manual from "../support/Manual.ts"
 import { sealog } from "../support/ProcessSealog.ts"
 import * as KubernetesSchemas from "./KubernetesSchemas.ts"
 import * as Manifest from "./Manifest.ts"
 import * as Pods from "./Pods.ts"
+
+const manual = Manual.page("operate/kubernetes")
 
 /** Asserts that the command succeeds, and shows its stderr if it does not. */
 const done = <E, R>(command: Effect.Effect<NodeProcess.Ended, E, R>) =>
@@ -99,6 +102,11 @@ describe("deploy/kubernetes.yaml", () => {
     )
   })
 
+  it("lets pods start and find each other before any is ready, because readiness needs a majority", () => {
+    expect(Manifest.ofKind("StatefulSet").spec!.podManagementPolicy).toBe("Parallel")
+    expect(Manifest.ofKind("Service").spec!.publishNotReadyAddresses).toBe(true)
+  })
+
   it("uses the container image of the current Sealog version", () => {
     const { containers } = Manifest.ofKind("StatefulSet").spec!.template.spec!
     expect(containers[0]!.image).toBe(`sealog:${version}`)
@@ -172,10 +180,11 @@ describe("deploy/kubernetes.yaml", () => {
         expect(yield* members).toEqual(Pods.names)
         expect(yield* client("kv", "get", "orders/1", ...through("sealog-2"))).toBe("two books")
 
-        // An existing member ignores the list of founders, even if it joined by invitation.
+        // An existing member ignores the list of founders, even if it joined by invitation, and a spent
+        // invitation beside that list.
         invited.kill("SIGTERM")
         expect((yield* invited.end).code).toBe(0)
-        yield* pods.start("sealog-2", secrets)
+        yield* pods.start("sealog-2", secrets, { SEALOG_JOIN: invitation })
         expect(yield* client("kv", "get", "orders/1", ...through("sealog-2"))).toBe("two books")
       })
   )
@@ -206,10 +215,6 @@ describe("backup and restore on Kubernetes", () => {
 
   it.live("bring back a cluster that lost every volume, with the manual's commands", (context) =>
     Effect.gen(function* () {
-      const manual = readFileSync(
-        join(import.meta.dirname, "../../docs/operate/kubernetes.md"),
-        "utf8"
-      )
       const steps = manual.slice(manual.indexOf("## Back up"), manual.indexOf("## Replace or add"))
       const { nodes, pods, secrets } = yield* foundCluster(context)
       const [, from, to] = /mv (\S+) (\S+)/.exec(steps)!
@@ -249,3 +254,41 @@ describe("backup and restore on Kubernetes", () => {
     })
   )
 })
+
+it.live(
+  "the manual's steps replace the KEK of running pods, and leave none on a volume",
+  (context) =>
+    Effect.gen(function* () {
+      const { nodes, pods, secrets } = yield* foundCluster(context)
+      const [addSlot, rotate] = manual
+        .slice(manual.indexOf("## Replace the KEK"))
+        .match(/kubectl exec .+?(?= &&|$)/gm)!
+        .map((line) => pods.executeLine(line))
+      yield* done(pods.execute("sealog-0", "kv", "put", "orders/1", "two books"))
+      const old = secrets["sealog-kek"].kek!
+      const next = (yield* generated(yield* TemporaryDirectory.make("kek"), "kek")).kek!
+      const both = { "sealog-kek": { kek: old, "kek.new": next } }
+      const replaced = { "sealog-kek": { kek: next } }
+
+      // Each pod sees a changed secret at its own time. Until then, a step fails, and can be repeated.
+      expect((yield* addSlot!).code).toBe(1)
+      expect((yield* rotate!).code).toBe(1)
+      pods.provision("sealog-0", both)
+      yield* done(addSlot!)
+      for (const name of Pods.names) {
+        expect((yield* rotate!).code, `before ${name} has the new KEK`).toBe(1)
+        pods.provision(name, replaced)
+      }
+      expect(yield* done(rotate!)).toContain("has replaced the previous KEKs")
+
+      for (const { kill } of nodes) kill("SIGTERM")
+      for (const { end } of nodes) expect((yield* end).stderr).not.toContain("RestartUnsafe")
+      const files = Pods.names
+        .flatMap((name) => globSync(join(pods.volumeOf(name, "data"), "**")))
+        .filter((path) => statSync(path).isFile() && !path.includes("BALLAST"))
+      expect(files.length).toBeGreaterThan(0)
+      expect(files.filter((path) => readFileSync(path).includes(next))).toEqual([])
+      for (const name of Pods.names) yield* pods.start(name, replaced)
+      expect(yield* done(pods.execute("sealog-1", "kv", "get", "orders/1"))).toBe("two books")
+    })
+)

@@ -5,8 +5,18 @@
  *
  * Has the same requirements as `Hosts.ts`. Every mount is private to the process and disappears with it.
  */
-import { chmodSync, chownSync, mkdirSync, rmSync, symlinkSync, writeFileSync } from "node:fs"
-import { join } from "node:path"
+import {
+  chmodSync,
+  chownSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  renameSync,
+  symlinkSync,
+  unlinkSync,
+  writeFileSync
+} from "node:fs"
+import { basename, join } from "node:path"
 import * as Effect from "effect/Effect"
 import type { IContainer, IEnvVar, IVolume } from "kubernetes-models/v1"
 import * as NodeProcess from "../../scripts/processes/NodeProcess.ts"
@@ -49,23 +59,33 @@ export const environmentOf = (
   return environment
 }
 
-/** Lays out a folder like a secret volume: links to root-owned files that the pod's group may read. */
+/**
+ * Lays out a folder like a secret volume: links to root-owned files that the pod's group may read. A running
+ * pod sees all files change at once.
+ */
 const writeSecrets = (directory: string, { projected }: IVolume, secrets: Secrets) => {
-  rmSync(directory, { recursive: true, force: true })
-  mkdirSync(join(directory, "..written"), { recursive: true })
-  symlinkSync("..written", join(directory, "..data"))
+  mkdirSync(directory, { recursive: true })
+  const written = mkdtempSync(join(directory, "..written-"))
+  chmodSync(written, 0o755)
   for (const { secret } of projected!.sources!) {
     const files = secrets[secret!.name!]
     if (files === undefined && secret!.optional !== true) {
       throw new Error(`a pod waits until there is a secret ${secret!.name}`)
     }
     for (const [name, bytes] of Object.entries(files ?? {})) {
-      const path = join(directory, "..written", name)
+      const path = join(written, name)
       writeFileSync(path, bytes)
       chownSync(path, 0, fsGroup!)
       chmodSync(path, projected!.defaultMode! | 0o440)
-      symlinkSync(join("..data", name), join(directory, name))
     }
+  }
+  symlinkSync(basename(written), join(directory, "..next"))
+  renameSync(join(directory, "..next"), join(directory, "..data"))
+  const linked = readdirSync(directory).filter((name) => !name.startsWith(".."))
+  const wanted = readdirSync(written)
+  for (const name of linked) if (!wanted.includes(name)) unlinkSync(join(directory, name))
+  for (const name of wanted) {
+    if (!linked.includes(name)) symlinkSync(join("..data", name), join(directory, name))
   }
 }
 
@@ -142,7 +162,7 @@ export const make = ({ directory, hosts }: Options) => {
     }
   }
 
-  /** Creates the pod's volumes. */
+  /** Creates the pod's volumes, or updates its secrets. */
   const provision = (name: string, secrets: Secrets): void => {
     for (const { metadata } of volumeClaimTemplates!) claim(volumeOf(name, metadata!.name!))
     for (const volume of pod.volumes!) writeSecrets(volumeOf(name, volume.name), volume, secrets)
