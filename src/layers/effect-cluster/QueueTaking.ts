@@ -7,17 +7,16 @@
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import * as Random from "effect/Random"
-import type * as Scope from "effect/Scope"
 import * as FailureMeaning from "../../domain/api/FailureMeaning.ts"
 import type { Revision } from "../../domain/Ids.ts"
 import type { Span } from "../../domain/kv/Span.ts"
 import type { Operation } from "../../domain/kv/Txn.ts"
 import * as Limits from "../../domain/Limits.ts"
-import { LeaseFull, LeaseUnknown } from "../../domain/lease/Errors.ts"
+import { LeaseUnknown } from "../../domain/lease/Errors.ts"
 import { keyText } from "../../domain/state/Changes.ts"
 import { KvStore } from "../../services/requests/KvStore.ts"
-import type { Leases } from "../../services/requests/Leases.ts"
-import * as SharedLease from "../locks/SharedLease.ts"
+import * as LeasePool from "../locks/LeasePool.ts"
+import type * as SharedLease from "../locks/SharedLease.ts"
 import * as RunningClock from "../runtime/RunningClock.ts"
 import type { QueueContention } from "./QueueContention.ts"
 import type { Item, Keys, Place } from "./QueueRecords.ts"
@@ -152,33 +151,11 @@ const makeFindFree = Effect.fnUntraced(function* (keys: Keys) {
   })
 })
 
-/** Runs a write under a lease that has room for its keys. Another lease is granted only if all are full. */
-const makeWithLease = Effect.fnUntraced(function* (ttlMillis: number) {
-  const context = yield* Effect.context<Leases | Scope.Scope>()
-  const makeSlot = Effect.provideContext(SharedLease.make({ ttlMillis }), context)
-  const slots = new Set([yield* makeSlot])
-  return Effect.fnUntraced(function* <A, E>(
-    write: (lease: SharedLease.SharedLease) => Effect.Effect<A, E>
-  ) {
-    for (const slot of [...slots]) {
-      const result = yield* Effect.result(slot(write))
-      const isFull = result._tag === "Failure" && result.failure instanceof LeaseFull
-      if (!isFull) return yield* Effect.fromResult(result)
-      // Later writes try the full lease last.
-      slots.delete(slot)
-      slots.add(slot)
-    }
-    const slot = yield* makeSlot
-    slots.add(slot)
-    return yield* slot(write)
-  })
-})
-
 /** Takes up to `count` items. Every taken item reaches `onTaken`, even if the caller is interrupted. */
 export const make = Effect.fnUntraced(function* (keys: Keys, lockMillis: number) {
   const store = yield* KvStore
   const nowMillis = yield* RunningClock.now
-  const withLease = yield* makeWithLease(lockMillis)
+  const withLease = yield* LeasePool.make({ ttlMillis: lockMillis })
   const findFree = yield* makeFindFree(keys)
 
   /** Takes all of the items atomically. Takes nothing if another program has already taken any of them. */

@@ -30,7 +30,8 @@ import { Watch, type WatchFailure } from "../../services/requests/Watch.ts"
 import * as OutageRetry from "../runtime/OutageRetry.ts"
 import * as RunningClock from "../runtime/RunningClock.ts"
 import * as HeldLease from "./HeldLease.ts"
-import * as SharedLease from "./SharedLease.ts"
+import * as LeasePool from "./LeasePool.ts"
+import type * as SharedLease from "./SharedLease.ts"
 
 type Lease = SharedLease.SharedLease
 
@@ -104,14 +105,14 @@ const isUnchanged = (
 /** A wrapper, such as a tracing span, around the wait to reach the front of the line. */
 export type AroundWait = <A, E, R>(wait: Effect.Effect<A, E, R>) => Effect.Effect<A, E, R>
 
-/** Builds the operations for waiting in a line. `times` configures the lease that all waiters share. */
+/** Builds the operations for waiting in a line. `times` configures the leases that the waiters share. */
 export const make = Effect.fnUntraced(function* (
   times: HeldLease.Times,
   drawId = HeldLease.drawId,
   aroundWait: AroundWait = (wait) => wait
 ) {
   const store = yield* KvStore
-  const withLease = yield* SharedLease.make(times, drawId)
+  const withLease = yield* LeasePool.make(times, drawId)
   const places = yield* makePlaces(drawId)
   let isOpen = true
   yield* Effect.addFinalizer(() =>

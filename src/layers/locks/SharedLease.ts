@@ -1,5 +1,5 @@
 /**
- * One lease for all locks or queue items of a program (SPEC §23). It is granted on demand, replaced when it
+ * One lease for many locks or queue items of a program (SPEC §23). It is granted on demand, replaced when it
  * is lost, and revoked one TTL after its last use, so that an idle program causes no renewals.
  *
  * A lease is never revoked for idleness while a caller has it. Proof:
