@@ -6,8 +6,9 @@
  * New waiters always join at the end. So if a read of the line returns a waiter's key, it also returns the
  * keys of all waiters still ahead. This is true even of a stale read.
  *
- * At most one waiter is at the front. A waiter with no predecessor always reaches the front.
- * Proof: `test/layers/locks/Locks.test.ts`, `BlockedHolder.test.ts`, the simulator.
+ * At most one waiter is at the front. A waiter with no predecessor always reaches the front. A waiter whose
+ * key was removed joins the line again, because the waiters behind it no longer wait for it.
+ * Proof: `test/layers/locks/Locks.test.ts`, `RemovedKeys.test.ts`, `BlockedHolder.test.ts`, the simulator.
  */
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
@@ -47,8 +48,13 @@ interface Place extends Pick<Held, "fencing"> {
   readonly departure: Deferred.Deferred<boolean>
   /** Whether the place has lasted until now. It reads the store only if the lease may have ended. */
   readonly isKept: Effect.Effect<boolean>
+  /** How many keys the program had found missing before it wrote this key. */
+  readonly missingKeyCount: number
   isFirst: boolean
 }
+
+/** Where a place stands. A place is `out` of the line if its key was deleted or overwritten. */
+type Standing = "first" | "waiting" | "out"
 
 const encoder = new TextEncoder()
 /** Returns the span that contains the keys of the line for `name`. */
@@ -142,8 +148,8 @@ export const make = Effect.fnUntraced(function* (
         () => isRejoining && isOpen
       )
       const moveUp = OutageRetry.retryDuringOutage(places.moveUp(name, place), () => isOpen)
-      const reachFront = Effect.repeat(moveUp, { until: (isFirst) => isFirst })
-      place.isFirst = yield* Effect.raceFirst(reachFront, Effect.as(place.lease.lost, false))
+      const reachFront = Effect.repeat(moveUp, { while: (standing) => standing === "waiting" })
+      place.isFirst = (yield* Effect.raceFirst(reachFront, place.lease.lost)) === "first"
       if (place.isFirst && !place.lease.isLost()) return place
       yield* Effect.uninterruptible(places.leave(place))
     }).pipe(
@@ -151,7 +157,7 @@ export const make = Effect.fnUntraced(function* (
         (failure) => failure._tag === "LeaseUnknown",
         () => Effect.undefined
       ),
-      // If the lease ended during the wait, rejoin at the back of the line.
+      // If the lease ended or the key was removed during the wait, rejoin at the back of the line.
       Effect.flatMap((place) =>
         place === undefined ? Effect.suspend(() => front(name, value, true)) : Effect.succeed(place)
       )
@@ -167,7 +173,7 @@ export const make = Effect.fnUntraced(function* (
           holding(name, place, use)
         )
       ) as Effect.Effect<A, E | LockFailure | LockLost, R>,
-    ifAtFront: ifAtFront(enter, places.isAtFront),
+    ifAtFront: ifAtFront(enter, places),
     front: (name: string, value: Uint8Array) => aroundWait(front(name, value))
   }
 })
@@ -176,16 +182,24 @@ export const make = Effect.fnUntraced(function* (
 const ifAtFront =
   (
     enter: (name: string, value: Uint8Array) => Effect.Effect<Place, LockFailure, Scope.Scope>,
-    isAtFront: (name: string, place: Place) => Effect.Effect<boolean, LockFailure>
+    { leave, standingOf }: Effect.Success<ReturnType<typeof makePlaces>>
   ) =>
   <A, E, R>(name: string, use: (held: Held) => Effect.Effect<A, E, R>) =>
     Effect.gen(function* () {
       // Retry once with a new lease, because the shared lease may have expired without this program noticing.
-      const place = yield* Effect.retry(enter(name, new Uint8Array(0)), {
+      const join = Effect.retry(enter(name, new Uint8Array(0)), {
         while: (failure) => failure._tag === "LeaseUnknown",
         times: 1
       })
-      place.isFirst = yield* isAtFront(name, place)
+      let place = yield* join
+      let standing = yield* standingOf(name, place)
+      // A removed key does not show that the lock is busy, so ask once more.
+      if (standing === "out") {
+        yield* leave(place)
+        place = yield* join
+        standing = yield* standingOf(name, place)
+      }
+      place.isFirst = standing === "first"
       return place.isFirst ? Option.some(yield* holding(name, place, use)) : Option.none()
     }).pipe(Effect.scoped) as Effect.Effect<Option.Option<A>, E | LockFailure | LockLost, R>
 
@@ -221,9 +235,12 @@ const makePlaces = Effect.fnUntraced(function* (drawId: () => LeaseId) {
    * keys behind, which range reads must skip.
    */
   const freeIds: Array<string> = []
+  /** How many places found no key when they left. Whatever removed one key may have removed the others. */
+  let missingKeyCount = 0
 
   const enter = Effect.fnUntraced(function* (name: string, value: Uint8Array, lease: Lease) {
     const release = lease.retain()
+    const missingBeforePut = missingKeyCount
     const id = freeIds.pop() ?? drawId()
     const key = encoder.encode(`${name}/${id}`)
     const put = store.put(key, value, { lease: lease.leaseId })
@@ -242,32 +259,47 @@ const makePlaces = Effect.fnUntraced(function* (drawId: () => LeaseId) {
       isKept: Effect.suspend(() =>
         lease.isLost() ? isUnchanged(store, key, fencing) : Effect.succeed(true)
       ),
+      missingKeyCount: missingBeforePut,
       isFirst: false
     }
     localPlaces.set(fencing, place)
     return place
   })
 
-  /** Waits for the predecessor to leave. Returns true if `place` is now first. On false, call again. */
-  const moveUp = Effect.fnUntraced(function* (name: string, place: Place) {
+  /** Admits a place that has no predecessor left. Reads its key first if there is a reason for doubt. */
+  const admit = (place: Place, isTorn: boolean): Effect.Effect<Standing, LockFailure> =>
+    isTorn || place.missingKeyCount !== missingKeyCount
+      ? Effect.map(store.get(place.key), (entry) =>
+          entry?.revision === place.fencing ? "first" : "out"
+        )
+      : Effect.succeed("first")
+
+  /** Waits for the predecessor to leave. On `waiting`, call again. */
+  const moveUp = Effect.fnUntraced(function* (
+    name: string,
+    place: Place
+  ): Effect.fn.Return<Standing, LockFailure> {
     const predecessor = ahead.rememberedPredecessor(name, place)
     if (predecessor !== undefined) {
       yield* gone(watch, predecessor.entry, predecessor.revision)
-      return false
+      return "waiting"
     }
-    const { entries, revision } = yield* ahead.of(name, place)
+    const { entries, isOut, isTorn, revision } = yield* ahead.of(name, place)
+    if (isOut) return "out"
     const nearest = entries.at(-1)
-    if (nearest === undefined) return true
-    const isNext = entries.length === 1
+    if (nearest === undefined) return yield* admit(place, isTorn)
     const neighbour = localPlaces.get(nearest.createRevision)
     if (neighbour === undefined || neighbour.lease.isLost()) {
-      return (yield* gone(watch, nearest, revision)) && isNext
+      // Whatever removes the predecessor's key may remove this place's key too, so read the line again.
+      yield* gone(watch, nearest, revision)
+      return "waiting"
     }
     // The predecessor is in this program. Wait for `departure`, which completes before the key is deleted.
-    return yield* Effect.raceFirst(
-      Effect.map(Deferred.await(neighbour.departure), (wasFirst) => wasFirst || isNext),
+    const wasFirst = yield* Effect.raceFirst(
+      Deferred.await(neighbour.departure),
       Effect.as(neighbour.lease.lost, false)
     )
+    return wasFirst ? yield* admit(place, false) : "waiting"
   })
 
   /**
@@ -277,7 +309,9 @@ const makePlaces = Effect.fnUntraced(function* (drawId: () => LeaseId) {
   const leave = ({ fencing, id, isFirst, key, lease, departure, release }: Place) =>
     Effect.suspend(() => {
       if (!Deferred.doneUnsafe(departure, Effect.succeed(isFirst))) return Effect.void
-      const deleteKey = store.delete(key)
+      const deleteKey = Effect.map(store.delete(key), ({ deleted }) => {
+        if (!deleted) missingKeyCount += 1
+      })
       // Keep retrying: a leftover key would block the line for as long as this program renews its lease.
       const retryDelete = Effect.retry(deleteKey, {
         schedule: Schedule.spaced(pauseMillis),
@@ -298,10 +332,12 @@ const makePlaces = Effect.fnUntraced(function* (drawId: () => LeaseId) {
       )
     })
 
-  const isAtFront = (name: string, place: Place) =>
-    Effect.map(ahead.of(name, place), ({ entries }) => entries.length === 0)
+  const standingOf = (name: string, place: Place): Effect.Effect<Standing, LockFailure> =>
+    Effect.flatMap(ahead.of(name, place), ({ entries, isOut, isTorn }) =>
+      isOut || entries.length > 0 ? Effect.succeed(isOut ? "out" : "waiting") : admit(place, isTorn)
+    )
 
-  return { enter, isAtFront, moveUp, leave }
+  return { enter, standingOf, moveUp, leave }
 })
 
 /**
@@ -356,10 +392,11 @@ const makeAhead = Effect.fnUntraced(function* (localPlaces: ReadonlyMap<Revision
     // A stale read may not include this place's own key yet. In that case, read again linearizably.
     const isRecentEnough = localLine.revision >= fencing
     const line = isRecentEnough ? localLine : yield* lineOf(store, name, false)
-    const { candidates, revision } = line
+    const { candidates, isTorn, revision } = line
+    const ownEntry = candidates.find(({ createRevision }) => createRevision === fencing)
+    const isOut = ownEntry?.revision !== fencing
     // If this place's own key shows no lease, the holder's key may show none either. So count every key.
-    const isInLine = line.entries.some(({ createRevision }) => createRevision === fencing)
-    const entries = isInLine ? line.entries : candidates
+    const entries = ownEntry?.lease === null ? candidates : line.entries
     const isBefore = ({ createRevision }: KeyedValue) => {
       const neighbour = localPlaces.get(createRevision)
       const hasLeft = neighbour !== undefined && Deferred.isDoneUnsafe(neighbour.departure)
@@ -367,8 +404,9 @@ const makeAhead = Effect.fnUntraced(function* (localPlaces: ReadonlyMap<Revision
     }
     const predecessors = entries.filter(isBefore)
     const entry = entries.at(-1)
-    if (predecessors.length === 0 && entry !== undefined) lastTail = { name, entry, revision }
-    return { entries: predecessors, revision }
+    const isFirst = !isOut && predecessors.length === 0
+    if (isFirst && entry !== undefined) lastTail = { name, entry, revision }
+    return { entries: predecessors, isOut, isTorn, revision }
   })
 
   /**
@@ -419,6 +457,9 @@ const makeReadLocalLine = Effect.gen(function* () {
  *
  * `candidates` has every key of a waiter's form. `entries` omits the keys that are known to have no lease. An
  * earlier release or a custom store does not show leases, and the two lists are then equal.
+ *
+ * The list `isTorn` if its pages have different revisions. A single request may then have removed both a key
+ * that is listed and a key that is not.
  */
 export const lineOf = Effect.fnUntraced(function* (
   store: KvStore["Service"],
@@ -429,29 +470,30 @@ export const lineOf = Effect.fnUntraced(function* (
   const query = { span: spanOf(name), limit: Limits.rangeEntriesMax, stale, withExpiry: true }
   let page = yield* store.range(query)
   let { revision } = page
+  let isTorn = false
   const entries = [...page.entries]
   while (page.continuation !== undefined) {
     page = yield* store.range({ ...query, continuation: page.continuation })
     entries.push(...page.entries)
+    isTorn ||= page.revision !== revision
     revision = Math.min(revision, page.revision) as Revision
   }
   const candidates = entries
     .filter(isPlace(name))
     .sort((a, b) => a.createRevision - b.createRevision)
-  return { candidates, entries: candidates.filter(({ lease }) => lease !== null), revision }
+  return { candidates, entries: candidates.filter(({ lease }) => lease !== null), isTorn, revision }
 })
 
 /**
- * Waits until the key is deleted. Returns false if the watch ends first, for example after a compaction. Also
- * returns false if the key is written, because the write may have detached the key from its lease.
+ * Waits until the key may have left the line: it is deleted, or written and so perhaps detached from its
+ * lease. Also returns if the watch ends first, for example after a compaction.
  */
 export const gone = (watch: Watch["Service"], { key }: KeyedValue, revision: Revision) => {
-  const outcome = Deferred.makeUnsafe<boolean, WatchFailure>()
+  const outcome = Deferred.makeUnsafe<void, WatchFailure>()
   const removals = watch.changes({ span: Span.only(key), from: (revision + 1) as Revision }).pipe(
     Stream.filter(({ changes }) => changes.length > 0),
-    Stream.runForEach(({ changes }) => Deferred.succeed(outcome, changes[0]!._tag === "Delete")),
-    Effect.as(false),
-    Effect.catchTag("Compacted", () => Effect.succeed(false))
+    Stream.runForEach(() => Deferred.succeed(outcome, undefined)),
+    Effect.catchTag("Compacted", () => Effect.void)
   )
   return Effect.acquireUseRelease(
     Effect.forkDetach(Deferred.into(removals, outcome)),
