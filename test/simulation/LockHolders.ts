@@ -1,6 +1,6 @@
 /**
  * Clients that compete for one lock in a simulated cluster. Like a program that uses the real client, each
- * retries through elections and fails over to another node.
+ * retries through elections and fails over to another node. An operator removes their keys meanwhile.
  */
 import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
@@ -9,7 +9,8 @@ import * as Option from "effect/Option"
 import * as Stream from "effect/Stream"
 import * as FailureMeaning from "../../src/domain/api/FailureMeaning.ts"
 import { LeaderLost, NotLeader } from "../../src/domain/engine/Errors.ts"
-import type { Revision } from "../../src/domain/Ids.ts"
+import type { LeaseId, Revision } from "../../src/domain/Ids.ts"
+import type { KeyedValue } from "../../src/domain/machine/ValueStore.ts"
 import * as LockQueue from "../../src/layers/locks/LockQueue.ts"
 import { KvStore } from "../../src/services/requests/KvStore.ts"
 import { Leases } from "../../src/services/requests/Leases.ts"
@@ -19,66 +20,168 @@ import { isDefinite, tagOf } from "./ClusterCalls.ts"
 import { mark } from "./invariants/ChangesTold.ts"
 import { OneHolder } from "./invariants/OneHolder.ts"
 import { clockRateMax, drawLeaseId, ttlMillis } from "./LeaseHolders.ts"
+import type { Planted } from "./Planted.ts"
 import { heardFrom, isWatchable } from "./Watchers.ts"
 import type { World } from "./World.ts"
 
 const attemptsMax = 20
 const holdMillisMax = 60
+const lockName = `${mark}k`
+/** The operator removes keys after one of this many rests, on average. */
+const removalOnceIn = 5
+
+interface Options {
+  readonly restMillis?: number
+  readonly lockStore?: Planted["lockStore"]
+}
 
 export class LockHolders {
   private readonly world: World
-  private readonly isStale: boolean
   private readonly restMillis: number
+  private readonly lockStore: NonNullable<Planted["lockStore"]>
   private readonly checker: OneHolder
 
-  /** `isStale` makes the clients read the lock's queue with stale reads. */
-  constructor(world: World, isStale: boolean, restMillis = 100) {
+  constructor(world: World, { lockStore = (store) => store, restMillis = 100 }: Options) {
     this.restMillis = restMillis
     this.world = world
-    this.isStale = isStale
-    this.checker = new OneHolder(world.findings)
+    this.lockStore = lockStore
+    this.checker = new OneHolder(world.findings, () => world.sim.currentTimeMillisUnsafe())
   }
 
   get all(): ReadonlyArray<Effect.Effect<void>> {
-    return ["a", "b", "c"].map((name) => this.contender(name))
+    return [this.program("a", 3), this.program("b", 1), this.program("c", 1), this.operator]
   }
 
-  private contender(name: string): Effect.Effect<void> {
+  /** Up to `callersMax` callers ask at once, so that the lock also passes on within the program. */
+  private program(name: string, callersMax: number): Effect.Effect<void> {
     return Effect.gen({ self: this }, function* () {
       const { findings, sim } = this.world
       const line = yield* LockQueue.make({ ttlMillis }, () => drawLeaseId(sim.numbers))
-      while (!this.world.isOver) {
-        yield* Effect.sleep(sim.numbers.below(this.restMillis))
-        const leader = this.world.cluster.readyLeader()
-        if (leader === undefined || !isWatchable(this.world, leader)) continue
-        const held = line.atFront(`${mark}k`, "value of a holder", ({ fencing }) =>
-          Effect.sync(() => this.checker.takes(name, fencing)).pipe(
-            Effect.andThen(Effect.sleep(sim.numbers.below(holdMillisMax))),
-            Effect.ensuring(Effect.sync(() => this.checker.leaves()))
+      const caller = line
+        .atFront(lockName, "value of a holder", ({ fencing }) =>
+          Effect.acquireUseRelease(
+            Effect.sync(() => this.checker.takes(fencing)),
+            () => Effect.sleep(sim.numbers.below(holdMillisMax)),
+            () => Effect.sync(() => this.checker.leaves(fencing))
           )
         )
-        const exit = yield* Effect.exit(held)
-        findings.reach(Exit.isSuccess(exit) ? "lockTaken" : "lockNotTaken")
+        .pipe(
+          Effect.exit,
+          Effect.map((exit) => findings.reach(Exit.isSuccess(exit) ? "lockTaken" : "lockNotTaken"))
+        )
+      while (!this.world.isOver) {
+        if (!(yield* this.rest)) continue
+        const count = 1 + sim.numbers.below(callersMax)
+        yield* Effect.replicateEffect(caller, count, { concurrency: "unbounded" })
       }
     }).pipe(
       Effect.scoped,
-      Effect.provideService(KvStore, this.store),
+      Effect.provideService(KvStore, this.lockStore(this.observedStore(name))),
       Effect.provideService(Leases, this.leases),
       Effect.provideService(Watch, this.watch)
     )
   }
 
+  /** Now and then deletes all keys of the line, or revokes the lease of the last waiter. */
+  private get operator(): Effect.Effect<void> {
+    return Effect.gen({ self: this }, function* () {
+      const { numbers } = this.world.sim
+      const remove = Effect.flatMap(
+        LockQueue.lineOf(this.store, lockName, false),
+        ({ entries }) => {
+          const leaseId = entries.at(-1)?.lease
+          if (!leaseId) return Effect.void
+          return numbers.below(2) === 0 ? this.deleteKeys(entries) : this.revoke(leaseId)
+        }
+      )
+      while (!this.world.isOver) {
+        if ((yield* this.rest) && numbers.below(removalOnceIn) === 0) yield* Effect.ignore(remove)
+      }
+    })
+  }
+
+  private deleteKeys(entries: ReadonlyArray<KeyedValue>): Effect.Effect<void, unknown> {
+    const answer = this.checker.removes(({ fencing }) =>
+      entries.some(({ revision }) => revision === fencing)
+    )
+    // A program reuses its keys. The compares spare a later place, of which the checker would not know.
+    const deletion = this.store.txn({
+      compares: entries.map(({ key, revision }) => ({
+        _tag: "Revision",
+        key,
+        operator: "equal",
+        revision
+      })),
+      onSuccess: entries.map(({ key }) => ({ _tag: "Delete", key })),
+      onFailure: []
+    })
+    return Effect.map(deletion, ({ succeeded }) => {
+      answer(succeeded)
+      if (succeeded) this.world.findings.reach("lockKeysDeleted")
+    })
+  }
+
+  private revoke(leaseId: LeaseId): Effect.Effect<void, unknown> {
+    const answer = this.checker.removes((place) => place.leaseId === leaseId)
+    return Effect.map(this.leases.revoke(leaseId), ({ wasThere }) => {
+      answer(wasThere)
+      if (wasThere) this.world.findings.reach("lockLeaseRevoked")
+    })
+  }
+
+  /** Pauses, and then returns whether the cluster can serve locks. */
+  private get rest(): Effect.Effect<boolean> {
+    return Effect.gen({ self: this }, function* () {
+      yield* Effect.sleep(this.world.sim.numbers.below(this.restMillis))
+      const leader = this.world.cluster.readyLeader()
+      return leader !== undefined && isWatchable(this.world, leader)
+    })
+  }
+
+  /** Shows the checker the answers that this program gets. */
+  private observedStore(program: string): KvStore["Service"] {
+    const { checker, store } = this
+    const noting =
+      <A>(note: (answer: A) => void) =>
+      (answer: A) => {
+        note(answer)
+        return answer
+      }
+    return {
+      ...store,
+      put: (key, value, options) =>
+        Effect.map(
+          store.put(key, value, options),
+          noting(({ revision }) =>
+            checker.joins({ program, fencing: revision, leaseId: options?.lease })
+          )
+        ),
+      delete: (key) =>
+        Effect.map(
+          store.delete(key),
+          noting(({ deleted }) => deleted || checker.findsNoKey(program))
+        ),
+      get: (key) =>
+        Effect.map(
+          store.get(key),
+          noting((entry) => checker.reads(program, entry ? [entry] : []))
+        ),
+      range: (options) =>
+        Effect.map(
+          store.range(options),
+          noting(({ entries }) => checker.reads(program, entries))
+        )
+    }
+  }
+
   private get store(): KvStore["Service"] {
-    const send = <A, E>(
-      call: (store: KvStore["Service"]) => Effect.Effect<A, E>,
-      isAnywhere = false
-    ) => this.callWithRetries(Effect.flatMap(KvStore, call), isAnywhere) as Effect.Effect<A, E>
-    const stale = this.isStale ? { stale: true } : {}
+    const send = <A, E>(call: (store: KvStore["Service"]) => Effect.Effect<A, E>) =>
+      this.callWithRetries(Effect.flatMap(KvStore, call)) as Effect.Effect<A, E>
     return KvStore.of({
       put: (...args) => send((store) => store.put(...args)),
       delete: (...args) => send((store) => store.delete(...args)),
-      get: (key) => send((store) => store.get(key, stale)),
-      range: (options) => send((store) => store.range({ ...options, ...stale }), this.isStale),
+      get: (key) => send((store) => store.get(key)),
+      range: (options) => send((store) => store.range(options)),
       txn: (...args) => send((store) => store.txn(...args)),
       openSession: (...args) => send((store) => store.openSession(...args)),
       closeSession: (...args) => send((store) => store.closeSession(...args))
@@ -127,15 +230,13 @@ export class LockHolders {
     })
   }
 
-  /** Calls the leader, or any node. Retries only after transient failures that cannot have been applied. */
+  /** Calls the leader. Retries only after transient failures that cannot have been applied. */
   private callWithRetries<A, E>(
-    effect: Effect.Effect<A, E, NodeServices>,
-    isAnywhere = false
+    effect: Effect.Effect<A, E, NodeServices>
   ): Effect.Effect<A, unknown> {
     return Effect.gen({ self: this }, function* () {
       for (let attempt = 0; attempt < attemptsMax; attempt++) {
-        const { cluster } = this.world
-        const name = isAnywhere ? this.world.pick(cluster.openNames) : cluster.readyLeader()
+        const name = this.world.cluster.readyLeader()
         const answer = name === undefined ? undefined : yield* this.world.call(name, effect)
         if (answer === "lost") return yield* new LeaderLost({ leader: 0, cause: "no answer" })
         if (answer !== undefined) {

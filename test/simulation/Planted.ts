@@ -5,6 +5,7 @@ import type { PlantedBug } from "../../src/domain/raft/PlantedBug.ts"
 import type { Raft } from "../../src/domain/raft/Raft.ts"
 import * as NodeMemory from "../../src/layers/node/NodeMemory.ts"
 import type { NodeSettings } from "../../src/services/node/NodeConfig.ts"
+import type { KvStore } from "../../src/services/requests/KvStore.ts"
 import type { Swap } from "../support/SwappedLayers.ts"
 import type { Program } from "./Program.ts"
 
@@ -34,8 +35,8 @@ export interface Planted {
   readonly program?: (drawn: Program) => Program
   /** Serves reads from the local applied state. */
   readonly isStale: boolean
-  /** Reads a lock's queue from the local applied state. */
-  readonly isLineStale?: boolean
+  /** Changes the answers that a program's locks get from the store. */
+  readonly lockStore?: (store: KvStore["Service"]) => KvStore["Service"]
   /** Gives damaged records a valid checksum. */
   readonly isDamageUnseen: boolean
   /** Loses the last log write in a crash. */

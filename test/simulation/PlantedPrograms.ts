@@ -299,3 +299,10 @@ export const calm = (drawn: Program): Program => ({
   isCopied: false,
   pace: { ...drawn.pace, horizonMillis: 2_500, operatorMillis: 0 }
 })
+
+/** A lock changes hands many times, because the run is long and has no faults. */
+export const manyLockTurns = narrow({
+  keeps: [],
+  pace: (numbers) => ({ horizonMillis: 8_000, writeMillis: writeMillis(numbers, 6) }),
+  adds: () => []
+})

@@ -3,17 +3,44 @@ import * as Effect from "effect/Effect"
 import type { LeaseId, Revision } from "../../src/domain/Ids.ts"
 import type { KnownLease } from "../../src/domain/lease/LeaseTable.ts"
 import { LeaseTimes } from "../../src/domain/lease/LeaseTimes.ts"
+import type { KeyedValue } from "../../src/domain/machine/ValueStore.ts"
+import { keyText } from "../../src/domain/state/Changes.ts"
 import { ChangeFeed } from "../../src/domain/watch/ChangeFeed.ts"
 import { WatcherIndex } from "../../src/domain/watch/WatcherIndex.ts"
+import type { KvStore } from "../../src/services/requests/KvStore.ts"
 import { Leases } from "../../src/services/requests/Leases.ts"
 import { swap } from "../support/SwappedLayers.ts"
 import { ttlMillis } from "./LeaseHolders.ts"
 import * as Planted from "./Planted.ts"
+import { manyLockTurns } from "./PlantedPrograms.ts"
 import { type Method, patched, swapped } from "./PlantedServices.ts"
 import { inState } from "./PlantedStores.ts"
 
 type PlaceOf = (revision: Revision) => number
 type Know = LeaseTimes["know"]
+
+/** Makes a range show each key that this program has written and not yet deleted. */
+const withOwnKeys = (store: KvStore["Service"]): KvStore["Service"] => {
+  const ownEntries = new Map<string, KeyedValue>()
+  return {
+    ...store,
+    put: (key, value, options) =>
+      Effect.map(store.put(key, value, options), ({ revision }) => {
+        ownEntries.set(keyText(key), { key, value, revision, createRevision: revision })
+        return { revision }
+      }),
+    delete: (key) =>
+      Effect.suspend(() => {
+        ownEntries.delete(keyText(key))
+        return store.delete(key)
+      }),
+    range: (options) =>
+      Effect.map(store.range(options), (page) => {
+        const others = page.entries.filter(({ key }) => !ownEntries.has(keyText(key)))
+        return { ...page, entries: [...others, ...ownEntries.values()] }
+      })
+  }
+}
 
 export const all: Readonly<Record<string, Planted.Bug>> = {
   /** A change does not wake the watchers that wait for it. */
@@ -73,6 +100,16 @@ export const all: Readonly<Record<string, Planted.Bug>> = {
     ]),
     seed: 129
   },
-  /** A lock's queue is read from a node that may be behind. */
-  readsLineStale: { ...Planted.none, isLineStale: true, seed: 14 }
+  /** A waiter looks only at the keys ahead of it, and never misses its own. */
+  waiterAssumesItsKey: { ...Planted.none, lockStore: withOwnKeys, program: manyLockTurns, seed: 3 },
+  /** A program keeps passing a lock on without a read, although a release has found no key. */
+  missingKeyIgnored: {
+    ...Planted.none,
+    lockStore: (store) => ({
+      ...store,
+      delete: (key) => Effect.map(store.delete(key), (answer) => ({ ...answer, deleted: true }))
+    }),
+    program: manyLockTurns,
+    seed: 3
+  }
 }

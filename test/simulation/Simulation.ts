@@ -42,6 +42,8 @@ export const states = [
   "Compacted",
   "leaseGranted",
   "lockTaken",
+  "lockKeysDeleted",
+  "lockLeaseRevoked",
   "impostorSpoke",
   "removedSpoke",
   "removedUnseen",
@@ -165,7 +167,7 @@ function attempt(
 const run = (
   world: World,
   copies: Copies,
-  { isLineStale = false, isStale }: Planted.Planted
+  { isStale, lockStore }: Planted.Planted
 ): Effect.Effect<void> =>
   Effect.gen(function* () {
     const { founders, mode } = world.program
@@ -188,7 +190,7 @@ const run = (
       ...clients.all,
       ...watchers.all,
       ...leases.all,
-      ...new LockHolders(world, isLineStale).all,
+      ...new LockHolders(world, { lockStore }).all,
       operators.operator,
       operators.upgrader,
       operators.keyKeeper,

@@ -74,21 +74,83 @@ describe("the simulator's checks of watches, leases and locks", () => {
       })
     }
   })
+})
 
-  it("report two simultaneous holders of a lock, and a fencing number that falls", () => {
-    for (const isHeld of [true, false]) {
-      const findings = none()
-      const checker = new OneHolder(findings)
+describe("the simulator's check of locks", () => {
+  /** The places 1 to 3 belong to the program `a`, and the place 4 to `b`. */
+  const setUp = () => {
+    const findings = none()
+    const clock = { millis: 0 }
+    const checker = new OneHolder(findings, () => clock.millis)
+    for (const fencing of [1, 2, 3, 4])
+      checker.joins({ program: fencing < 4 ? "a" : "b", fencing, leaseId: undefined })
+    const remove = (...numbers: ReadonlyArray<number>) =>
+      checker.removes(({ fencing }) => numbers.includes(fencing))
+    return { checker, clock, findings, remove }
+  }
+
+  it.each([true, false])(
+    "reports two simultaneous holders, and a fencing number that falls (held: %s)",
+    (isHeld) => {
+      const { checker, findings } = setUp()
       shows("lock", {
         findings,
         right: () => {
-          checker.takes("a", 3)
-          checker.leaves()
-          checker.takes("b", 5)
-          if (!isHeld) checker.leaves()
+          checker.takes(1)
+          checker.leaves(1)
+          checker.takes(3)
+          if (!isHeld) checker.leaves(3)
         },
-        wrong: () => checker.takes("a", isHeld ? 7 : 4)
+        wrong: () => checker.takes(isHeld ? 4 : 2)
       })
     }
+  )
+
+  it("exempts a holder whose key was removed after it had entered, but not if the removal was refused", () => {
+    const { checker, findings, remove } = setUp()
+    shows("lock", {
+      findings,
+      right: () => {
+        checker.takes(1)
+        remove(1)(true)
+        checker.takes(2)
+        remove(2)(false)
+      },
+      wrong: () => checker.takes(4)
+    })
+  })
+
+  it("dates an entry at the read that shows the key, and reports an entry without such a read", () => {
+    const { checker, clock, findings, remove } = setUp()
+    shows("lock", {
+      findings,
+      right: () => {
+        remove(1, 4)(true)
+        checker.reads("b", [{ createRevision: 4 }])
+        clock.millis += 1
+        checker.reads("a", [{ createRevision: 1 }, { createRevision: 4 }])
+        checker.takes(1)
+        checker.leaves(1)
+      },
+      wrong: () => checker.takes(4)
+    })
+  })
+
+  it("exempts a hand-over within a program only until a release has found no key", () => {
+    const { checker, clock, findings, remove } = setUp()
+    shows("lock", {
+      findings,
+      right: () => {
+        checker.takes(1)
+        remove(1, 2, 3)(true)
+        checker.takes(4)
+        checker.leaves(1)
+        checker.takes(2)
+        checker.findsNoKey("a")
+        clock.millis += 1
+        checker.leaves(2)
+      },
+      wrong: () => checker.takes(3)
+    })
   })
 })

@@ -145,7 +145,7 @@ const play = Effect.fnUntraced(function* (scene: Scene, plan: Plan.Plan, clocks:
       expiry?.callers,
       on.has("operators") && !damage && world.program.seed % 4 === 1 && checker(stage),
       on.has("watchers") ? together(watchers.all) : on.has("locks") && watchers.keeper,
-      on.has("locks") && together(new LockHolders(world, false, 2_000).all)
+      on.has("locks") && together(new LockHolders(world, { restMillis: 2_000 }).all)
     ])
   )
   if (damage) world.log(`damage: ${damage}`)
