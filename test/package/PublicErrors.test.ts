@@ -22,6 +22,7 @@ type Failure =
   | FailureOf<Public.ClusterAdmin["Service"]>
   | Public.Member.StartFailure
   | Public.RestoreFailure
+  | Public.RestoreKeysFailure
   | Stream.Error<ReturnType<(typeof Public.NodeProcedures)[keyof typeof Public.NodeProcedures]>>
   | FailureOf<Public.Cutover["Service"]>
   | FailureOf<Public.EncryptionAdmin["Service"]>

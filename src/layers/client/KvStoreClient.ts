@@ -83,6 +83,10 @@ const make = Effect.gen(function* () {
         ClientFailure.ofWrite
       ),
     raiseRevision: raiseRevisionBy(call, { deadlineMillis }),
+    identity: Effect.map(
+      retryRead(Effect.suspend(() => call("AdminStatus"))),
+      ({ clusterId, phase }) => ({ clusterId, isEncrypted: phase === 2 })
+    ),
     openSession: (sessionId) =>
       Idempotent.ask(
         call("KvOpenSession", { sessionId }),

@@ -72,22 +72,25 @@ const isSilent = Effect.gen(function* () {
   return Option.getOrElse(json, () => false) || (yield* CommandProcess).stderr.isTTY !== true
 })
 
+/** The streams that show a progress line now. */
+const drawn = new WeakSet<object>()
+
+/** Erases the progress line, so that a command can print while it works. The line is soon redrawn. */
+export const erase: Effect.Effect<void> = Effect.map(CommandProcess, ({ stderr }) => {
+  if (drawn.delete(stderr)) stderr.write(clearLine)
+})
+
 /** Redraws the progress line on stderr until the scope closes, and then erases it. Skips an empty line. */
 const keepDrawing = Effect.fnUntraced(function* (line: Effect.Effect<string>, pauseMillis: number) {
   const { stderr } = yield* CommandProcess
-  let isShown = false
   const show = Effect.map(line, (text) => {
     if (text === "") return
-    isShown = true
+    drawn.add(stderr)
     // Truncate the line to the terminal's width. A wrapped line could not be erased completely.
     const room = (stderr.columns || defaultColumns) - 1
     stderr.write(`${clearLine}${PrintableText.inLine(text).slice(0, room)}`)
   })
-  yield* Effect.addFinalizer(() =>
-    Effect.sync(() => {
-      if (isShown) stderr.write(clearLine)
-    })
-  )
+  yield* Effect.addFinalizer(() => erase)
   const redraw = Effect.forever(Effect.andThen(show, Effect.sleep(pauseMillis)))
   yield* Effect.forkScoped(Effect.andThen(Effect.sleep(quietMillis), redraw))
 })

@@ -13,6 +13,7 @@ import type * as Scope from "effect/Scope"
 import type * as FailureMeaning from "../../domain/api/FailureMeaning.ts"
 import * as Health from "../../domain/api/Health.ts"
 import { NotLeader } from "../../domain/engine/Errors.ts"
+import { RestoreStopped } from "../../domain/snapshot/KeyDifference.ts"
 import type * as RpcClientSocket from "../client/RpcClientSocket.ts"
 import { ImportStopped } from "../operations/KvImport.ts"
 import * as RunningClock from "../runtime/RunningClock.ts"
@@ -90,7 +91,7 @@ const tags: ReadonlySet<unknown> = new Set<FailureMeaning.Tag>([
 ])
 
 const canBeAbsence = (error: unknown): error is Error =>
-  error instanceof ImportStopped
+  error instanceof ImportStopped || error instanceof RestoreStopped
     ? canBeAbsence(error.cause)
     : error instanceof Error && "_tag" in error && tags.has(error._tag)
 

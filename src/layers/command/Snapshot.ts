@@ -1,23 +1,30 @@
 /**
- * `sealog snapshot save|inspect|verify|restore|rewrap` saves a consistent copy of the cluster, and creates a
- * new cluster from that copy (SPEC §16). Proof: `test/e2e/Snapshot.test.ts`.
+ * `sealog snapshot save|inspect|verify|read|restore|rewrap` saves a consistent copy of the cluster, and
+ * creates a new cluster from that copy (SPEC §16).
+ * Proof: `test/e2e/Snapshot.test.ts`, `test/layers/command/KvRestore.test.ts`.
  */
 import * as Argument from "effect/cli/Argument"
 import * as Command from "effect/cli/Command"
 import * as Flag from "effect/cli/Flag"
+import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import { EncryptionNotBootstrapped } from "../../domain/encryption/Errors.ts"
+import * as Limits from "../../domain/Limits.ts"
 import type { Head } from "../../domain/snapshot/SnapshotFile.ts"
 import * as SnapshotProof from "../../domain/snapshot/SnapshotProof.ts"
 import type * as RpcClientSocket from "../client/RpcClientSocket.ts"
 import * as InputFile from "../operations/InputFile.ts"
+import type { Page } from "../operations/SnapshotKeys.ts"
 import * as SnapshotReading from "../operations/SnapshotReading.ts"
 import * as SnapshotSave from "../operations/SnapshotSave.ts"
 import * as Connection from "../wire/Connection.ts"
 import * as Client from "./Client.ts"
+import { AnswerIsNo } from "./Failure.ts"
 import * as Flags from "./Flags.ts"
 import * as KekSource from "./KekSource.ts"
+import * as Key from "./kv/Key.ts"
+import * as Range from "./kv/Range.ts"
 import * as Output from "./Output.ts"
 import { CommandProcess } from "./Process.ts"
 import * as Progress from "./Progress.ts"
@@ -25,7 +32,7 @@ import * as SkipDamaged from "./SkipDamaged.ts"
 import * as ConfigFile from "./serve/ConfigFile.ts"
 import * as Warnings from "./Warnings.ts"
 
-const file = Argument.String("FILE").pipe(
+export const file = Argument.String("FILE").pipe(
   Argument.withDescription("File from `snapshot save`; - is stdin")
 )
 
@@ -94,7 +101,7 @@ export const fingerprint: Flag.Flag<string | undefined> = Client.given(
   )
 )
 
-const authenticationFlags = {
+export const authenticationFlags = {
   allowsUnauthenticated: Flag.Boolean("allow-unauthenticated").pipe(
     Flag.withDescription(
       "Accept a snapshot even if its origin cannot be verified, such as an unencrypted snapshot or one from an earlier release"
@@ -140,6 +147,56 @@ const verify = Command.make(
 ).pipe(
   Command.withDescription(
     "Check that everything in a snapshot can be decrypted, and count its keys"
+  )
+)
+
+export const damageNote = (count: number): string =>
+  `skipped ${count} keys that were damaged before the snapshot was saved; look for them in another snapshot`
+
+/** The reader of stdout has closed the pipe, so the rest of the file is not needed. */
+class OutputClosed extends Data.TaggedError("OutputClosed") {}
+
+const read = Command.make(
+  "read",
+  {
+    file,
+    key: Argument.optional(Key.key),
+    ...Range.boundFlags,
+    isKeysOnly: Range.keysOnly,
+    ...authenticationFlags,
+    ...KekSource.flags
+  },
+  Effect.fnUntraced(function* ({ file: path, isKeysOnly, key, ...flags }) {
+    const SnapshotKeys = yield* Effect.promise(() => import("../operations/SnapshotKeys.ts"))
+    const span = yield* Range.selectionOf(key, flags)
+    const limits = { rowsMax: Range.pageEntries, bytesMax: Limits.answerBytesMax }
+    let damagedCount = 0
+    const print = Effect.fnUntraced(function* ({ isLast, origin, rows }: Page) {
+      const lost = rows.filter(({ saved }) => saved === undefined)
+      damagedCount += lost.length
+      yield* Progress.erase
+      yield* SkipDamaged.report({ lost })
+      const page = {
+        entries: rows.flatMap(({ saved }) => saved ?? []),
+        revision: origin.head.revision
+      }
+      const rest = isLast ? {} : { continuation: rows.at(-1)!.key }
+      if (!(yield* Range.print({ ...page, ...rest }, isKeysOnly))) return yield* new OutputClosed()
+    })
+    const input = yield* SnapshotReading.opened(path)
+    yield* SnapshotKeys.read(input, { span, limits, authentication: flags }, print).pipe(
+      Effect.catchTag("OutputClosed", () => Effect.void),
+      Progress.metered,
+      SnapshotReading.withOneKekLoad,
+      Effect.provide(yield* KekSource.layerOf(flags))
+    )
+    if (damagedCount === 0) return
+    yield* Output.complain(damageNote(damagedCount))
+    return yield* new AnswerIsNo()
+  })
+).pipe(
+  Command.withDescription(
+    "Print keys and values of a snapshot, as `kv range --all` does; needs no cluster"
   )
 )
 
@@ -274,5 +331,5 @@ const rewrap = Command.make(
 
 export const command = Command.make("snapshot").pipe(
   Command.withDescription("Save snapshots, and create a new cluster from a snapshot"),
-  Command.withSubcommands([save, inspect, verify, restore, rewrap])
+  Command.withSubcommands([save, inspect, verify, read, restore, rewrap])
 )

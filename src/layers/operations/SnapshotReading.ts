@@ -119,7 +119,7 @@ export const headOfComplete = Effect.fnUntraced(function* (path: string) {
   return yield* new SnapshotCorrupted({ reason: "truncated" })
 })
 
-const unreadable = (path: string) => (cause: Error) =>
+export const unreadable = (path: string) => (cause: Error) =>
   new SnapshotFileUnreadable({ path: PathText.of(path), cause })
 
 export const opened = (path: string) =>
@@ -133,6 +133,16 @@ export const opened = (path: string) =>
 
 export const openSource = (source: InputFile.Source) =>
   Effect.mapError(InputFile.openSource(source), unreadable(String(source)))
+
+/** Lets `work` load the KEK only once, because its source may ask for a password each time. */
+export const withOneKekLoad = <A, E, R>(
+  work: Effect.Effect<A, E, R>
+): Effect.Effect<A, E, R | KekProvider> =>
+  Effect.gen(function* () {
+    const provider = yield* KekProvider
+    const load = yield* Effect.cached(provider.load)
+    return yield* Effect.provideService(work, KekProvider, { source: provider.source, load })
+  })
 
 /** Passes every row to `rows`, then returns the log position that the snapshot covers. */
 export const read = Effect.fnUntraced(function* <E, R, Refusal = never>(

@@ -72,7 +72,7 @@ export const verify = Effect.fnUntraced(function* (
 })
 
 /** Returns what is needed to verify the rows of this snapshot. */
-const readingOf = Effect.fnUntraced(function* (path: string, snapshot: SnapshotState) {
+export const readingOf = Effect.fnUntraced(function* (path: string, snapshot: SnapshotState) {
   const dataKeys = yield* keysOf(path, snapshot)
   const state = yield* Effect.fromResult(snapshot.load(groupId))
   return CopyCheck.readingOf(state!, (id) => dataKeys.get(id))

@@ -7,11 +7,7 @@ import { describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Logger from "effect/Logger"
-import * as Result from "effect/Result"
-import * as ReplicatedState from "../../../src/domain/apply/ReplicatedState.ts"
 import { type LeaseId, NodeName } from "../../../src/domain/Ids.ts"
-import { SnapshotChunks } from "../../../src/domain/snapshot/SnapshotChunks.ts"
-import { SnapshotFileWriter } from "../../../src/domain/snapshot/SnapshotFile.ts"
 import {
   KvStore,
   Member,
@@ -19,15 +15,12 @@ import {
   restoreSnapshot,
   runProcedure
 } from "../../../src/index.ts"
-import * as SnapshotSource from "../../../src/layers/engine/SnapshotSource.ts"
 import * as NodeFront from "../../../src/layers/front/NodeFront.ts"
-import { groupId } from "../../../src/layers/node/Node.ts"
 import * as KvExport from "../../../src/layers/operations/KvExport.ts"
 import * as Recovery from "../../../src/layers/operations/Recovery.ts"
 import * as SnapshotVerify from "../../../src/layers/operations/SnapshotVerify.ts"
 import { LevelLimit } from "../../../src/services/administration/LevelLimit.ts"
 import { Leases } from "../../../src/services/requests/Leases.ts"
-import { StateStore } from "../../../src/services/storage/StateStore.ts"
 import { run } from "../../support/CommandInProcess.ts"
 import { encrypted, flip } from "../../support/FlippedRows.ts"
 import { founders, inTime } from "../../support/FrontedCluster.ts"
@@ -36,6 +29,7 @@ import { kek } from "../../support/MemoryNode.ts"
 import { enableStorage, get, put, ready, text } from "../../support/NodeCalls.ts"
 import { temporaryDirectory } from "../../support/ProcessSealog.ts"
 import { servedNode } from "../../support/ServedNode.ts"
+import { uncheckedBackup } from "../../support/UncheckedBackup.ts"
 
 const nodeName = NodeName.make("n1")
 const lost = [{ key: "b", keyBase64: "Yg==" }]
@@ -216,28 +210,3 @@ describe.each([11, 12])("at format level %i", (level) => {
       }).pipe(Effect.provide([kek(), NodeServices.layer]))
   )
 })
-
-/** A backup as an earlier release saves it, without verifying a row. */
-const uncheckedBackup = Effect.gen(function* () {
-  const {
-    level,
-    of: flushed,
-    revision,
-    sidecar: { clusterId }
-  } = (yield* SnapshotSource.open(groupId, { isForFile: true }))!
-  const { reader } = yield* StateStore
-  // The rows come from the live state, where a background entry may have followed the last flush.
-  const { applied } = Result.getOrThrow(ReplicatedState.load(reader, groupId))!
-  const of = { ...flushed, ceiling: applied.index }
-  const chunks = new SnapshotChunks(reader, of)
-  const place = { level, clusterId, savedAtMillis: 0, index: of.ceiling, revision }
-  const writer = new SnapshotFileWriter(
-    { ...place, slot: undefined, origin: { proofs: [] } },
-    undefined
-  )
-  return Buffer.concat([
-    writer.begin,
-    writer.frame(chunks.next()!, false),
-    writer.frame(chunks.next()!, true)
-  ])
-}).pipe(Effect.scoped)

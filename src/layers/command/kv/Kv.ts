@@ -14,6 +14,7 @@ import * as History from "./History.ts"
 import * as ImportExport from "./ImportExport.ts"
 import * as Put from "./Put.ts"
 import * as Range from "./Range.ts"
+import * as Restore from "./Restore.ts"
 import * as Txn from "./Txn.ts"
 import * as Watch from "./Watch.ts"
 
@@ -33,6 +34,7 @@ export const command: Command.Command<"kv", object, object, Error, Environment> 
     History.command,
     Txn.command,
     ImportExport.exportation,
-    ImportExport.importation
+    ImportExport.importation,
+    Restore.command
   ])
 )

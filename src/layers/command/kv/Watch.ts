@@ -13,7 +13,6 @@ import * as Schema from "effect/Schema"
 import type * as Scope from "effect/Scope"
 import * as Stream from "effect/Stream"
 import { Revision } from "../../../domain/Ids.ts"
-import * as Span from "../../../domain/kv/Span.ts"
 import type { Change, ChangeSet } from "../../../domain/watch/Change.ts"
 import { Watch } from "../../../services/requests/Watch.ts"
 import * as Client from "../Client.ts"
@@ -64,10 +63,7 @@ export const command = Command.make(
     revision,
     ...options
   }): Effect.fn.Return<void, Error, GlobalFlag.Setting.Identifier<"json"> | Scope.Scope> {
-    yield* Range.eitherOr(key, options)
-    const span = Option.isNone(key)
-      ? yield* Range.spanOf(options)
-      : Span.only(yield* Key.bytesOf(key.value, options.isBase64))
+    const span = yield* Range.selectionOf(key, options)
     const from = Option.getOrUndefined(revision) as Revision | undefined
     const { changes } = yield* Client.service(options, Watch)
     yield* Stream.runForEachWhile(changes({ span, from }), print)

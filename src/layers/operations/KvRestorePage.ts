@@ -1,0 +1,127 @@
+/**
+ * Compares one page of a snapshot with the running store, and writes the keys that may come back (SPEC §16).
+ *
+ * Every put runs under a compare of the revision that was read, so a concurrent write wins. Nothing is
+ * deleted. Proof: `test/layers/operations/KvRestore.test.ts`, `KvRestoreModel.test.ts`.
+ */
+import * as Clock from "effect/Clock"
+import * as Effect from "effect/Effect"
+import * as Failure from "../../domain/api/Failure.ts"
+import type { Revision } from "../../domain/Ids.ts"
+import type { KeyedValue } from "../../domain/machine/ValueStore.ts"
+import * as KeyDifference from "../../domain/snapshot/KeyDifference.ts"
+import type { KvStore, RangePage } from "../../services/requests/KvStore.ts"
+import * as ExpiringWrites from "../decorators/ExpiringWrites.ts"
+import type * as SnapshotKeys from "./SnapshotKeys.ts"
+
+type Store = KvStore["Service"]
+type Finding = KeyDifference.KeyDifference
+
+export interface Options {
+  readonly store: Store
+  readonly overwrite: boolean
+  readonly dryRun: boolean
+  /** Receives each key once, in order, after the key's write has ended. Includes the keys that are `same`. */
+  readonly report: (findings: ReadonlyArray<Finding>) => Effect.Effect<void>
+}
+
+/** A key to write, with the revision that the store's key must still have. */
+interface Write {
+  readonly saved: KeyedValue
+  readonly revision: Revision | undefined
+}
+
+type WriteFailure = Effect.Error<ReturnType<NonNullable<Store["txnExpiring"]> | Store["get"]>>
+
+const liveEntriesMax = 1_000
+
+/** The store may have gained any number of keys, so its part of the span is read in pages too. */
+export const restore = Effect.fnUntraced(function* (
+  { rows, span }: SnapshotKeys.Page,
+  options: Options
+) {
+  let remaining = rows
+  let continuation: Uint8Array | undefined
+  do {
+    const query = { span, continuation, limit: liveEntriesMax, withExpiry: true }
+    const live: RangePage = yield* options.store.range(query)
+    const last = live.continuation
+    const covered = remaining.filter(({ key }) => !last || Buffer.compare(key, last) <= 0)
+    yield* restoreRows(covered, live.entries, options)
+    remaining = remaining.slice(covered.length)
+    continuation = last
+  } while (continuation !== undefined)
+})
+
+const nameOf = (key: Uint8Array): string => Buffer.from(key).toString("latin1")
+
+/** `rows` and `entries` cover the same range of keys. */
+const restoreRows = Effect.fnUntraced(function* (
+  rows: ReadonlyArray<SnapshotKeys.Row>,
+  entries: ReadonlyArray<KeyedValue>,
+  { dryRun, overwrite, report, store }: Options
+) {
+  const nowMillis = yield* Clock.currentTimeMillis
+  const unmatched = new Map(entries.map((entry) => [nameOf(entry.key), entry]))
+  const findings: Array<Finding> = []
+  const writes: Array<Write> = []
+  for (const { key, saved } of rows) {
+    const name = nameOf(key)
+    const live = unmatched.get(name)
+    unmatched.delete(name)
+    const state = KeyDifference.stateOf(saved, live, nowMillis)
+    const isWritten = !dryRun && (state === "missing" || (state === "changed" && overwrite))
+    if (isWritten) writes.push({ saved: saved!, revision: live?.revision })
+    else findings.push({ state, key, revision: live?.revision })
+  }
+  for (const { key, revision } of unmatched.values())
+    findings.push({ state: "added", key, revision })
+  const outcome = yield* Effect.result(write(store, writes, findings))
+  yield* report(findings.sort((a, b) => Buffer.compare(a.key, b.key)))
+  yield* Effect.fromResult(outcome)
+})
+
+/** Adds the outcome of each write to `findings`. After a failed compare, it tries each half by itself. */
+const write = Effect.fnUntraced(function* (
+  store: Store,
+  writes: ReadonlyArray<Write>,
+  findings: Array<Finding>
+): Effect.fn.Return<void, WriteFailure> {
+  if (writes.length === 0) return
+  const noteUnknown = Effect.sync(() => {
+    for (const { revision, saved } of writes)
+      findings.push({ state: "unknown", key: saved.key, revision })
+  })
+  const result = yield* Effect.tapError(putAll(store, writes), (failure) =>
+    Failure.isOpen(failure) ? noteUnknown : Effect.void
+  )
+  if (result.succeeded) {
+    for (const { revision, saved } of writes) {
+      const state = revision === undefined ? "restored" : "replaced"
+      findings.push({ state, key: saved.key, revision: result.revision })
+    }
+  } else if (writes.length > 1) {
+    const half = writes.length >> 1
+    yield* write(store, writes.slice(0, half), findings)
+    yield* write(store, writes.slice(half), findings)
+  } else {
+    const { saved } = writes[0]!
+    const live = yield* store.get(saved.key, { withExpiry: true })
+    // The other writer may be a second restore.
+    const state = KeyDifference.isSame(saved, live) ? "same" : "conflict"
+    findings.push({ state, key: saved.key, revision: live?.revision })
+  }
+})
+
+const putAll = (store: Store, writes: ReadonlyArray<Write>) =>
+  ExpiringWrites.txn(store, {
+    compares: writes.map(({ revision, saved: { key } }) =>
+      revision === undefined
+        ? { _tag: "Exists", key, exists: false }
+        : { _tag: "Revision", key, operator: "equal", revision }
+    ),
+    onSuccess: writes.map(({ saved: { expiresAt, key, value } }) =>
+      ExpiringWrites.putOf(key, value, { expiresAt })
+    ),
+    onFailure: []
+  })
