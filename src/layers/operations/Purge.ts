@@ -93,6 +93,7 @@ const outOfReach: ReadonlyArray<string> = [
   "the directories of removed members",
   "the memory of running nodes and clients",
   "names and values that a client has sent again since the purge began",
+  "the names in an access log",
   "old blocks that a file system or an SSD retains"
 ]
 
