@@ -37,7 +37,7 @@ describe("the options of a client", () => {
   )
 
   it("ask for the text of an access file, if `connect` gets its path or its bytes", async () => {
-    for (const access of ["shop.access", Buffer.from("{}")]) {
+    for (const access of ["shop.access", Buffer.from("{}") as never]) {
       await expect(connect({ access })).rejects.toMatchObject({
         reason: "access",
         message: expect.stringContaining("must be the text of a file")
