@@ -5,6 +5,7 @@
  * A misspelt `SEALOG_…` name is an error, and is never silently ignored. Proof: `test/e2e/Config.test.ts`.
  */
 import { closeSync, openSync, readSync } from "node:fs"
+import { isatty } from "node:tty"
 import * as Context from "effect/Context"
 import * as Flag from "effect/cli/Flag"
 import * as GlobalFlag from "effect/cli/GlobalFlag"
@@ -12,6 +13,7 @@ import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
 import * as TextLines from "../../../domain/bytes/TextLines.ts"
 import * as Limits from "../../../domain/Limits.ts"
+import * as TerminalLine from "../../operations/TerminalLine.ts"
 import * as PathText from "../../runtime/PathText.ts"
 import * as Arguments from "../Arguments.ts"
 import * as Flags from "../Flags.ts"
@@ -56,14 +58,18 @@ export const hasFile: Effect.Effect<boolean> = Effect.map(configPath, (path) => 
 
 const bytesMax = Limits.mebibyte
 
-/** Reads a file or a pipe. Throws as soon as it exceeds `bytesMax`. */
+/** Reads a file, a pipe or a terminal. Throws as soon as it exceeds `bytesMax`. */
 function readBytes(path: string): Buffer {
   const descriptor = openSync(path, "r")
   try {
     const bytes = Buffer.alloc(bytesMax + 1)
     for (let length = 0; length <= bytesMax; ) {
       const count = readSync(descriptor, bytes.subarray(length))
-      if (count === 0) return bytes.subarray(0, length)
+      if (count === 0) {
+        const content = bytes.subarray(0, length)
+        if (isatty(descriptor) && TerminalLine.hasCut(content)) throw TerminalLine.refusal()
+        return content
+      }
       length += count
     }
     throw new Error(`it has more than ${bytesMax} bytes; check the path`)
@@ -92,6 +98,12 @@ const read = (path: string) =>
     return yield* invalid(UnknownSettings.sentenceOf(unknownName))
   })
 
+const emptyFlag: Finding = {
+  path: "the command line",
+  kind: "noFile",
+  reason: "--config is empty, so no file is read. Give it a path, or omit it"
+}
+
 /**
  * Copies the variables from the `--config` file into the environment. The parser then uses them as defaults
  * for the flags. A variable that is already set keeps its value.
@@ -108,6 +120,7 @@ export const applied: Effect.Effect<ReadonlyArray<Finding>, ConfigFileInvalid> =
           reason: ConfigLines.emptyKekOf(name)
         })
       )
+    if (Arguments.valueOf("config", yield* Arguments.typed) === "") return [emptyFlag, ...emptyKeks]
     const path = yield* configPath
     if (path === undefined) return emptyKeks
     const { findings, values } = yield* read(path)
@@ -140,7 +153,7 @@ export const requireComplete = (
   flags: KekSource.KekFlags
 ): Effect.Effect<void, ConfigFileInvalid> =>
   Effect.flatMap(findingsFor(flags), (findings) => {
-    const finding = findings.find(({ kind }) => kind !== "cut")
+    const finding = findings.find(({ kind }) => kind === "unreadable" || kind === "noKek")
     return finding === undefined ? Effect.void : Effect.fail(new ConfigFileInvalid(finding))
   })
 

@@ -13,8 +13,9 @@ export interface Finding {
    * - `unreadable`: the line might hide any setting.
    * - `noKek`: the line was meant to set a KEK. That is harmless if the KEK has another source.
    * - `cut`: the value ends at a `#`.
+   * - `noFile`: the path of the file is empty.
    */
-  readonly kind: "unreadable" | "noKek" | "cut"
+  readonly kind: "unreadable" | "noKek" | "cut" | "noFile"
   /** Names the line or the variable, but never contains a value. */
   readonly reason: string
 }
