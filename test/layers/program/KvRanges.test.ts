@@ -81,9 +81,13 @@ it.effect.each([
   [{ from: "a/90" }, 10, []],
   [{ from: "a/", until: "a/z" }, 100, []],
   [{ from: "secret" }, 0, []],
-  [{ from: "", all: true }, 100, []]
+  [{ all: true }, 100, []],
+  [{ from: "", all: true }, 100, ["from"]],
+  [{ prefix: "", all: true }, 101, ["prefix"]],
+  [{ until: undefined }, 100, ["until"]],
+  [{ prefix: undefined, until: "c" }, 101, ["prefix"]]
 ] as const)(
-  "Kv.deleteRange warns only if `from` or `until` lies outside the prefix and so excludes no key from the deletion: %j",
+  "Kv.deleteRange warns only if a bound is unset or lies outside the prefix, and so excludes no key from the deletion: %j",
   ([bounds, deletedCount, names]) =>
     Effect.gen(function* () {
       yield* fill
