@@ -3,7 +3,7 @@
  *
  * A client's private key is generated here, and is stored only in the client's access file. The cluster
  * receives only the fingerprint (pin) of the public key.
- * Proof: `test/e2e/Access.test.ts`.
+ * Proof: `test/e2e/Access.test.ts`, `test/layers/command/Slips.test.ts`.
  */
 import { randomBytes } from "node:crypto"
 import * as Argument from "effect/cli/Argument"
@@ -72,6 +72,22 @@ const endpointsOf = Effect.fnUntraced(function* (client: RpcClientSocket.Client)
   return first === undefined ? yield* new NoClientAddress() : ([first, ...others] as const)
 })
 
+/** Warns of an empty prefix, and of one that ends inside a name: `tenants/1` also opens `tenants/10/`. */
+const warnOfReach = ({ name, role }: Grant, prefix: string): Effect.Effect<void> => {
+  const warn = (reach: string, cure: string): Effect.Effect<void> =>
+    Output.complain(
+      `warning: ${reach}; if that is too much, run \`sealog access remove ${name}\`, and add the client again with ${cure}`
+    )
+  if (prefix === "")
+    return warn(`--prefix is empty, so ${name} has the role ${role} for all keys`, "a prefix")
+  if (!/[\p{L}\p{M}\p{N}]$/u.test(prefix)) return Effect.void
+  const neighbour = Output.printable(Buffer.from(`${prefix}0/`))
+  return warn(
+    `--prefix does not end in a separator, so ${name} may also use neighbours such as ${neighbour}`,
+    "a prefix that ends in /"
+  )
+}
+
 const add = Command.make(
   "add",
   {
@@ -89,7 +105,7 @@ const add = Command.make(
         (text) => Buffer.byteLength(text) <= Limits.keyBytesMax,
         () => `Expected at most ${Limits.keyBytesMax} bytes`
       ),
-      Flag.withDefault("")
+      Client.given
     ),
     out: Flag.String("out").pipe(
       Flag.withMetavar("FILE"),
@@ -100,7 +116,7 @@ const add = Command.make(
     const client = yield* Client.connect(options)
     const endpoints = yield* endpointsOf(client)
     const { key, text: secret } = JoinSecret.make(randomBytes(NodeKey.seedBytes))
-    const grant: Grant = { name, role, prefix: Buffer.from(prefix), pin: NodeKey.pinOf(key) }
+    const grant: Grant = { name, role, prefix: Buffer.from(prefix ?? ""), pin: NodeKey.pinOf(key) }
     // Create the file first, so that no access is granted if the file cannot be created.
     yield* NewFile.write(path, (write) =>
       Effect.gen(function* () {
@@ -115,6 +131,7 @@ const add = Command.make(
         cause._tag === "PlatformError" ? new AccessFileFailure({ path, cause }) : cause
       )
     )
+    if (prefix !== undefined) yield* warnOfReach(grant, prefix)
     const isLocal = endpoints.every((endpoint) => Endpoint.isLoopback(Endpoint.parse(endpoint)!))
     yield* Output.answer({
       json: { name, role, out: path, endpoints },
