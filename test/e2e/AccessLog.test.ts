@@ -128,7 +128,7 @@ describe("a node whose stderr is a pipe that nothing reads", () => {
         yield* client.get("k-after")
         yield* Sockets.until(() => lines.length > keptCount)
         expect(lines.slice(keptCount)).toEqual([
-          expect.stringMatching(`key=k-after lostCount=${lost}$`)
+          expect.stringMatching(` lostCount=${lost} .* key=k-after$`)
         ])
         expect(yield* lostCount).toBe(lost)
       })

@@ -49,12 +49,12 @@ export const make: Effect.Effect<Log, never, NodeStatus | Telemetry> = Effect.ge
   return (event, fields) => {
     if (isOutputStalled()) return countLoss()
     const annotations: Record<string, unknown> = { node: nodeName, event }
-    for (const [name, value] of Object.entries(fields)) {
-      if (value !== undefined) annotations[name] = value
-    }
     if (counters.lostAccessLines > shownLostCount) {
       shownLostCount = counters.lostAccessLines
       annotations.lostCount = shownLostCount
+    }
+    for (const [name, value] of Object.entries(fields)) {
+      if (value !== undefined) annotations[name] = value
     }
     const exit = run(Effect.annotateLogs(Effect.logInfo(messages[event]), annotations))
     if (Exit.isFailure(exit)) countLoss()
