@@ -260,11 +260,14 @@ describe("if the line is deleted between two pages of a read,", () => {
     }).pipe(onNode)
   )
 
-  it.live("a remote caller does not get the lock", () =>
+  it.live("a remote caller is told to ask again, and then gets a new key", () =>
     Effect.gen(function* () {
       const { take } = yield* Effect.provideService(RemoteLockWaiter.make, KvStore, yield* tearing)
       const { leaseId } = yield* SealogLeases.keep("1 hour")
-      expect((yield* Effect.flip(take({ name: "job", leaseId })))._tag).toBe("LeaseUnknown")
+      expect((yield* Effect.flip(take({ name: "job", leaseId })))._tag).toBe("LockHeld")
+      const { take: takeAgain } = yield* RemoteLockWaiter.make
+      const { fencing } = yield* takeAgain({ name: "job", leaseId })
+      expect(yield* line).toMatchObject([{ createRevision: fencing }])
     }).pipe(onNode)
   )
 })
