@@ -9,7 +9,6 @@ import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Result from "effect/Result"
 import * as KvFrame from "../../domain/api/KvFrame.ts"
-import * as PackedPage from "../../domain/api/PackedPage.ts"
 import { NotLeader } from "../../domain/engine/Errors.ts"
 import * as Command from "../../domain/kv/Command.ts"
 import * as Txn from "../../domain/kv/Txn.ts"
@@ -20,13 +19,13 @@ import { KvStore, type Room } from "../../services/requests/KvStore.ts"
 import * as OwnResults from "../decorators/OwnResults.ts"
 import { unlessRefused } from "../decorators/WriteMethods.ts"
 import * as Connection from "../wire/Connection.ts"
-import * as ReadPayloads from "../wire/ReadPayloads.ts"
 import * as Calls from "./Calls.ts"
 import * as ClientFailure from "./ClientFailure.ts"
 import { ClientTransport } from "./ClientTransport.ts"
 import * as Gets from "./Gets.ts"
 import * as Idempotent from "./Idempotent.ts"
 import * as KeyWrites from "./KeyWrites.ts"
+import * as Pages from "./Pages.ts"
 
 const make = Effect.gen(function* () {
   const { deadlineMillis, way, leaderWay = way } = yield* ClientTransport
@@ -44,13 +43,7 @@ const make = Effect.gen(function* () {
     Effect.mapError(Idempotent.ask(request, { deadlineMillis }), ClientFailure.ofQuestion)
   const range: KvStore["Service"]["range"] = (options) =>
     unlessRefused(Command.rangeRefusalOf({ continuation: undefined, ...options }), () => {
-      const response = call("KvRange", { ...ReadPayloads.ofRange(options), acceptsPacked: true })
-      const page = retryRead(
-        Effect.flatMap(response, (received) => {
-          const unpacked = PackedPage.unpack(received, options.withExpiry === true)
-          return unpacked === undefined ? KeyWrites.mismatch : Effect.succeed(unpacked)
-        })
-      )
+      const page = retryRead(Pages.read(call, options))
       return inRoom(options.room, Limits.answerBytesMax, page, ({ entries }) =>
         entries.reduce((bytes, { key, value }) => bytes + key.length + value.length, 0)
       )

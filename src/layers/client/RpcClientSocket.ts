@@ -23,6 +23,7 @@ import type { RangeOptions, ReadOptions } from "../../services/requests/KvStore.
 import * as ReadPayloads from "../wire/ReadPayloads.ts"
 import * as Calls from "./Calls.ts"
 import * as Endpoints from "./Endpoints.ts"
+import * as Pages from "./Pages.ts"
 
 /**
  * Connects to the first node that responds, or fails. Each node gets one attempt. The connections close
@@ -89,7 +90,7 @@ const keysBy = (call: Calls.Call) => ({
   range: (options: RangeOptions) =>
     unlessRefused(
       Command.rangeRefusalOf({ continuation: undefined, ...options }),
-      call("KvRange", ReadPayloads.ofRange(options))
+      Pages.read(call, options)
     )
 })
 
