@@ -5,8 +5,10 @@
  * Text that UTF-8 cannot encode is rejected, never altered. An error never repeats the input, which may be a
  * secret. Proof: `TxnDescription.test.ts`, `KeyValueLines.test.ts`.
  */
+import { isUtf8 } from "node:buffer"
 import * as Schema from "effect/Schema"
 import * as SchemaIssue from "effect/SchemaIssue"
+import { asBuffer } from "../bytes/ByteReader.ts"
 
 /**
  * A string that can be encoded as UTF-8. This schema rejects lone surrogates, which are valid in JSON but not
@@ -36,13 +38,8 @@ export const bytesOf = (text: string | undefined, bytes: Uint8Array | undefined)
   bytes ?? new TextEncoder().encode(text)
 
 /** Returns the bytes as text, or `undefined` if they are not valid UTF-8. */
-export const textOf = (bytes: Uint8Array): string | undefined => {
-  try {
-    return new TextDecoder("utf-8", { fatal: true, ignoreBOM: true }).decode(bytes)
-  } catch {
-    return undefined
-  }
-}
+export const textOf = (bytes: Uint8Array): string | undefined =>
+  isUtf8(bytes) ? asBuffer(bytes).toString() : undefined
 
 const issuesOf = SchemaIssue.makeFormatterStandardSchemaV1()
 

@@ -12,7 +12,6 @@ import * as Context from "effect/Context"
 import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
 import * as HttpIncomingMessage from "effect/http/HttpIncomingMessage"
-import type * as HttpMiddleware from "effect/http/HttpMiddleware"
 import * as HttpRouter from "effect/http/HttpRouter"
 import * as HttpServer from "effect/http/HttpServer"
 import * as HttpServerRequest from "effect/http/HttpServerRequest"
@@ -36,32 +35,36 @@ export class ListenBeyondMachine extends Data.TaggedError("ListenBeyondMachine")
   }
 }
 
+/** Wraps the handler of every request. */
+export type Middleware = <E, R>(
+  handler: Effect.Effect<HttpServerResponse.HttpServerResponse, E, R>
+) => Effect.Effect<
+  HttpServerResponse.HttpServerResponse,
+  E,
+  R | HttpServerRequest.HttpServerRequest
+>
+
 /** Rejects a request before routing unless its `Host` is an IP address, `localhost` or in `hostNames`. */
-const hostCheck = (hostNames: ReadonlyArray<string>) =>
-  HttpRouter.middleware(
-    (handler) =>
-      Effect.flatMap(HttpServerRequest.HttpServerRequest, ({ headers }) =>
-        HttpHost.isForeignName(headers.host, hostNames)
-          ? Effect.succeed(
-              HttpServerResponse.jsonUnsafe(
-                { error: "RequestInvalid", message: "this server does not accept that host name" },
-                { status: 421 }
-              )
+const hostCheck =
+  (hostNames: ReadonlyArray<string>): Middleware =>
+  (handler) =>
+    Effect.flatMap(HttpServerRequest.HttpServerRequest, ({ headers }) =>
+      HttpHost.isForeignName(headers.host, hostNames)
+        ? Effect.succeed(
+            HttpServerResponse.jsonUnsafe(
+              { error: "RequestInvalid", message: "this server does not accept that host name" },
+              { status: 421 }
             )
-          : handler
-      ),
-    { global: true }
-  )
+          )
+        : handler
+    )
 
 /** Passes `traceparent` on to the nodes. This server exports no span, because a URL can name a key. */
-const callerTrace = HttpRouter.middleware(
-  (handler) =>
-    Effect.flatMap(HttpServerRequest.HttpServerRequest, ({ headers }) => {
-      const parent = HttpTraceContext.w3c(headers)
-      return Option.isSome(parent) ? Effect.withParentSpan(handler, parent.value) : handler
-    }),
-  { global: true }
-)
+const callerTrace: Middleware = (handler) =>
+  Effect.flatMap(HttpServerRequest.HttpServerRequest, ({ headers }) => {
+    const parent = HttpTraceContext.w3c(headers)
+    return Option.isSome(parent) ? Effect.withParentSpan(handler, parent.value) : handler
+  })
 
 const unreadable = HttpConnections.lastResponse("400 Bad Request", {
   error: "RequestInvalid",
@@ -98,15 +101,15 @@ export interface Options {
   readonly bodyBytesMax: number
   /** Extra host names to accept in the `Host` header, for use behind a proxy. The default is none. */
   readonly hostNames?: ReadonlyArray<string>
-  /** Runs on each request before routing. */
-  readonly middleware?: HttpMiddleware.HttpMiddleware
+  /** Wraps the router. It gets only the requests whose `Host` is accepted. */
+  readonly middleware?: Middleware
 }
 
 /** Serves until the scope closes. Returns the bound address. */
 export const serve = Effect.fnUntraced(function* <E, R>(
   listen: Endpoint.Endpoint,
   routes: Layer.Layer<never, E, R>,
-  { bodyBytesMax, hostNames = [], middleware }: Options
+  { bodyBytesMax, hostNames = [], middleware = (router) => router }: Options
 ) {
   if (!Endpoint.isLoopback(listen)) {
     return yield* new ListenBeyondMachine({ listen: Endpoint.format(listen) })
@@ -115,8 +118,11 @@ export const serve = Effect.fnUntraced(function* <E, R>(
   const server = createServer(HttpConnections.timeouts)
   HttpConnections.limit(server, { countMax: connectionsMax, answersAtOnce: false })
   explainUnreadable(server)
-  const serving = HttpRouter.serve(Layer.mergeAll(routes, hostCheck(hostNames), callerTrace), {
-    ...(middleware === undefined ? {} : { middleware }),
+  const beforeRouting = HttpRouter.middleware(
+    (router) => hostCheck(hostNames)(callerTrace(middleware(router))),
+    { global: true }
+  )
+  const serving = HttpRouter.serve(Layer.merge(routes, beforeRouting), {
     // A name in a path may contain `;`, and its handler checks its length.
     routerConfig: { maxParamLength: maxHeaderSize, useSemicolonDelimiter: false },
     disableLogger: true,

@@ -6,7 +6,6 @@
  */
 import * as Effect from "effect/Effect"
 import * as HttpServerResponse from "effect/http/HttpServerResponse"
-import * as HttpApiSchema from "effect/http-api/HttpApiSchema"
 import type { Revision } from "../../domain/Ids.ts"
 import type { Compare } from "../../domain/kv/Txn.ts"
 import * as Limits from "../../domain/Limits.ts"
@@ -21,7 +20,6 @@ export interface Headers {
 type Tags = "*" | ReadonlyArray<Revision> | undefined
 
 type Refusal = KvHttpApi.Refused | KvHttpApi.ConditionFalse
-type Tagged<A> = HttpApiSchema.withHeaders<A, { readonly etag: string }>
 
 /** Each tag can become one compare of a transaction. */
 const tagsMax = Limits.transactionOperationsMax / 2
@@ -47,24 +45,25 @@ function noMatch(headers: Headers): Effect.Effect<never, KvHttpApi.ConditionFals
   )
 }
 
-/** Adds the `ETag` header to the body of a response. */
-export const tagged = <A>(body: A, revision: Revision): Tagged<A> =>
-  HttpApiSchema.withHeaders({ body, headers: { etag: `"${revision}"` } })
+const etagOf = (revision: Revision) => ({ etag: `"${revision}"` })
 
-/** Answers a read with `body`, with 304 or with 412. */
-export const answerRead = Effect.fnUntraced(function* <A>(
+/** Answers with an `ETag`. No schema encodes `json`, so it must be in its final form. */
+export const tagged = (json: object, revision: Revision): HttpServerResponse.HttpServerResponse =>
+  HttpServerResponse.jsonUnsafe(json, { headers: etagOf(revision) })
+
+/** Answers a read with `json`, with 304 or with 412. */
+export const answerRead = Effect.fnUntraced(function* (
   headers: Headers,
   revision: Revision,
-  body: A
-): Effect.fn.Return<Tagged<A> | HttpServerResponse.HttpServerResponse, Refusal> {
+  json: object
+): Effect.fn.Return<HttpServerResponse.HttpServerResponse, Refusal> {
   const required = yield* tagsOf(headers, "if-match")
   const excluded = yield* tagsOf(headers, "if-none-match")
   const isListed = (tags: Tags) => tags === "*" || tags?.includes(revision)
   if (isListed(required) === false) return yield* noMatch(headers)
-  const answer = tagged(body, revision)
   return isListed(excluded)
-    ? HttpServerResponse.empty({ status: 304, headers: answer.headers })
-    : answer
+    ? HttpServerResponse.empty({ status: 304, headers: etagOf(revision) })
+    : tagged(json, revision)
 })
 
 /**

@@ -28,34 +28,44 @@ const itemsMax = 8_192
 
 const conditionalEndpoints = new Set(["get", "put", "delete", "range", "holder"])
 
+/** The part of an endpoint's definition that selects its checks. */
+export interface Endpoint {
+  readonly identifier: string
+  readonly payload: { readonly size: number }
+}
+
+/** Also reads the body, if the endpoint has one. */
+export const check = Effect.fnUntraced(function* ({
+  identifier,
+  payload
+}: Endpoint): Effect.fn.Return<
+  void,
+  KvHttpApi.Refused | KvHttpApi.TooLarge | KvHttpApi.NotNow,
+  HttpServerRequest.HttpServerRequest
+> {
+  const request = yield* HttpServerRequest.HttpServerRequest
+  const headers = request.headers as Preconditions.Headers
+  if (Preconditions.isConditional(headers) && !conditionalEndpoints.has(identifier)) {
+    return yield* KvHttpApi.invalid(
+      "this route does not support If-Match or If-None-Match; in a transaction, use `compare`"
+    )
+  }
+  if (payload.size === 0) return
+  const bytesMax = identifier === "ticket" ? ticketBytesMax : bodyBytesMax
+  const isChunked = "transfer-encoding" in request.headers
+  const bytes = Number(request.headers["content-length"] ?? 0)
+  yield* isChunked
+    ? reserveIfLarge(NodeHttpServerRequest.toIncomingMessage(request) as IncomingMessage, bytesMax)
+    : MemoryShares.reserve("body", Math.min(bytes, bytesMax))
+  const body = yield* readBody(request, bytesMax)
+  const rooms = yield* MemoryShares.Current
+  rooms?.body.settle(body.length)
+  yield* checkJson(body, identifier === "txn")
+})
+
 export const layer: Layer.Layer<KvHttpApi.Guarded> = Layer.succeed(
   KvHttpApi.Guarded,
-  (handler, { endpoint: { identifier, payload } }) =>
-    Effect.gen(function* () {
-      const request = yield* HttpServerRequest.HttpServerRequest
-      const headers = request.headers as Preconditions.Headers
-      if (Preconditions.isConditional(headers) && !conditionalEndpoints.has(identifier)) {
-        return yield* KvHttpApi.invalid(
-          "this route does not support If-Match or If-None-Match; in a transaction, use `compare`"
-        )
-      }
-      if (payload.size > 0) {
-        const bytesMax = identifier === "ticket" ? ticketBytesMax : bodyBytesMax
-        const isChunked = "transfer-encoding" in request.headers
-        const bytes = Number(request.headers["content-length"] ?? 0)
-        yield* isChunked
-          ? reserveIfLarge(
-              NodeHttpServerRequest.toIncomingMessage(request) as IncomingMessage,
-              bytesMax
-            )
-          : MemoryShares.reserve("body", Math.min(bytes, bytesMax))
-        const body = yield* readBody(request, bytesMax)
-        const rooms = yield* MemoryShares.Current
-        rooms?.body.settle(body.length)
-        yield* checkJson(body, identifier === "txn")
-      }
-      return yield* handler
-    })
+  (handler, { endpoint }) => Effect.andThen(check(endpoint), handler)
 )
 
 /**

@@ -1,15 +1,16 @@
 /**
  * Makes sure that the router reads a URL as its caller meant it, and refuses the URL otherwise.
  *
- * The router forgives case, escapes, doubled slashes and a last slash. That must never change the name of a key,
- * a lock or a lease. Proof: `test/layers/http/RequestUrl.test.ts`, `test/layers/http/KvHttpRequests.test.ts`.
+ * The router forgives case, escapes, doubled slashes and a last slash. That must never change the name of a
+ * key, a lock or a lease.
+ * Proof: `test/layers/http/RequestUrl.test.ts`, `test/layers/http/KvHttpRequests.test.ts`.
  */
 import * as Result from "effect/Result"
 import * as KvHttpApi from "./KvHttpApi.ts"
 
 const nameInPath = /^(\/+v1\/+(?:keys|locks)\/)([^?]*)/i
 
-/** Escapes the slashes in the name of a key or lock, so that the router treats the name as one path segment. */
+/** Escapes the slashes in the name of a key or lock, so that the router takes it as one path segment. */
 export const withWholeName = (url: string): string =>
   url.replace(nameInPath, (_, path, name) => path + name.replaceAll("/", "%2F"))
 

@@ -6,7 +6,7 @@
  * makes the whole file invalid.
  * Proof: `test/layers/http/Tokens.test.ts`.
  */
-import { createHash, randomBytes, timingSafeEqual } from "node:crypto"
+import { hash, randomBytes, timingSafeEqual } from "node:crypto"
 import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"
@@ -33,7 +33,7 @@ export class TokensUnusable extends Data.TaggedError("TokensUnusable")<{
   }
 }
 
-export const hashOf = (token: string): Buffer => createHash("sha256").update(token).digest()
+export const hashOf = (token: string): Buffer => hash("sha256", token, "buffer")
 
 /** Generates a new random token. */
 export const draw = (): string => randomBytes(32).toString("base64url")
@@ -91,6 +91,6 @@ export const read = (path: string): Effect.Effect<ReadonlyArray<Token>, TokensUn
 
 /** Returns the known token that matches `candidate`, if any. */
 export const find = (tokens: ReadonlyArray<Token>, candidate: string): Token | undefined => {
-  const hash = hashOf(candidate)
-  return tokens.filter((token) => timingSafeEqual(token.hash, hash))[0]
+  const digest = hashOf(candidate)
+  return tokens.filter((token) => timingSafeEqual(token.hash, digest))[0]
 }
