@@ -28,6 +28,7 @@ import {
 import { KekProvider } from "../../services/encryption/KekProvider.ts"
 import * as NewFile from "./NewFile.ts"
 import * as SnapshotReading from "./SnapshotReading.ts"
+import { notWritten } from "./SnapshotSave.ts"
 import * as SnapshotVerify from "./SnapshotVerify.ts"
 
 const groupId = 0 as GroupId
@@ -92,7 +93,7 @@ export const rewrap = Effect.fnUntraced(function* (options: Options) {
       yield* write(last.end())
       return { revision: head!.revision, wasAuthenticated, isProven: last.isProven }
     })
-  )
+  ).pipe(Effect.catchTag("PlatformError", (cause) => Effect.fail(notWritten(out)(cause))))
 })
 
 type Slots = ReadonlyArray<KeySlot>

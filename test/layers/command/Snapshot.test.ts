@@ -82,6 +82,8 @@ describe("`snapshot rewrap` of a plaintext snapshot file", () => {
         1,
         `sealog: the snapshot ${at("saved")} is not encrypted, so it has no KEK to replace. Restore it as it is, or save an encrypted one with \`sealog snapshot save\` (SnapshotInClear)\n`
       ])
+      const unwritable = yield* Process.sealog(...line.with(4, ""))
+      expect(unwritable.stderr).toMatch(/cannot create the snapshot file.*\(SnapshotNotWritten\)/)
     })
   )
 })
