@@ -132,6 +132,10 @@ export const importKeys = (
         throw OptionArguments.refusal(
           "`prefix` applies only to the formats vault and env; the other formats hold whole keys"
         )
+      if (options.prefix === "" && KvImport.takesPrefix(format))
+        yield* Effect.logWarning(
+          "`prefix` of importKeys is empty, so the names are stored as whole keys, and replace any keys of those names; if you mean that, leave `prefix` out"
+        )
       const input = yield* Effect.mapError(InputFile.openSource(from), (cause) =>
         KvImport.readFailure(String(from))(cause)
       )

@@ -3,8 +3,10 @@ import { writeFileSync } from "node:fs"
 import { join } from "node:path"
 import { describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
+import * as Logger from "effect/Logger"
 import * as Stream from "effect/Stream"
 import { type ImportOptions, importKeys, Kv, runProcedure } from "../../../src/client.ts"
+import { LogLines } from "../../support/LogLines.ts"
 import {
   assertRefused,
   sealogReading,
@@ -51,6 +53,19 @@ describe("importKeys", () => {
           ["shop/PASSWORD", "one"]
         ])
       }).pipe(Effect.provide(quietNode()))
+  )
+
+  it.effect.each([
+    [{ format: "env", prefix: "" }, 1],
+    [{ format: "env", prefix: "shop/" }, 0],
+    [{ format: "env" }, 0]
+  ])("warns only if `prefix` is empty: %j", ([options, count]) =>
+    Effect.gen(function* () {
+      const { logger, all } = new LogLines()
+      const procedure = importKeys({ ...options, from: Stream.make(Buffer.from("A=1\n")) })
+      yield* Effect.provide(runProcedure(procedure), Logger.layer([logger]))
+      expect(all.filter(({ message }) => /is empty/.test(message))).toHaveLength(count)
+    }).pipe(Effect.provide(quietNode()))
   )
 
   it.live(
