@@ -29,7 +29,7 @@ export const Json = GlobalFlag.Setting("json")({
 /** Writing to stdout failed, for example on a full disk. The command itself has already taken effect. */
 export class OutputFailure extends Data.TaggedError("OutputFailure")<{ readonly cause: Error }> {
   override get message() {
-    return `the answer could not be written to stdout (${this.cause.message}); the command has already taken effect. If the disk is full, free some space`
+    return `the answer could not be written to stdout (${this.cause.message}); if the command changes anything, it has already taken effect. If the disk is full, free some space`
   }
 }
 

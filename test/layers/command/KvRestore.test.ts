@@ -86,6 +86,7 @@ it.live("`snapshot read` prints what `kv range --all` printed at the backup", ()
     expect((yield* read("a")).stdout).toBe("a\tSECRET-a\n")
     assertRefused(yield* read("c"), /KeysNotInSnapshot/)
     assertRefused(yield* run(["snapshot", "read", file]), /SnapshotKeyMissing/)
+    assertRefused(yield* run(["snapshot", "read", file, "--kek-file", ""]), /source and try again/)
   })
 )
 
