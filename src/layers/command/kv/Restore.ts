@@ -28,6 +28,7 @@ import * as Output from "../Output.ts"
 import * as Progress from "../Progress.ts"
 import * as RedirectedInput from "../RedirectedInput.ts"
 import * as Snapshot from "../Snapshot.ts"
+import * as GcTuning from "../serve/GcTuning.ts"
 import * as Warnings from "../Warnings.ts"
 import * as Key from "./Key.ts"
 import * as Range from "./Range.ts"
@@ -65,6 +66,7 @@ export const command = Command.make(
     const input = yield* Effect.flatMap(SnapshotReading.opened(file), RedirectedInput.repeatable)
     const { make } = yield* Effect.promise(() => import("../../operations/KvRestore.ts"))
     const store = yield* Client.service(options, KvStore)
+    yield* GcTuning.keepYoungSmall
     const printer = yield* makePrinter
     const counts = yield* make({ ...options, input, keys, authentication: options }).pipe(
       Stream.tap(printer.show),

@@ -1,5 +1,5 @@
 /**
- * Tunes V8's garbage collector for a process that runs a Sealog node and nothing else.
+ * Tunes V8's garbage collector for a process that runs a Sealog node or a long command, and nothing else.
  *
  * With V8's defaults, a busy leader would run two full collections a second for only 30 MiB of live data.
  * That would lower write throughput by a tenth, and hurt tail latency even more.
@@ -61,3 +61,8 @@ export const ofProcess: Effect.Effect<void, never, Scope.Scope> = Effect.gen(fun
   yield* adjustGrowth
   yield* Periodic.every("heap tuning", 1_000, adjustGrowth)
 })
+
+/** For a command that streams a file. V8 would let the garbage grow with the length of the run. */
+export const keepYoungSmall: Effect.Effect<void> = Effect.sync(() =>
+  setFlagsFromString("--semi-space-growth-factor=1")
+)
