@@ -90,7 +90,7 @@ const resolveAddress = Effect.fnUntraced(function* (options: Options) {
 })
 
 const loneWarningOf = (otherNodes: ReadonlyArray<string>): string =>
-  `this node is the only member of its cluster, but its bootstrap list or join address names ${otherNodes.join(", ")}. After a restore, the other nodes must join this node with empty directories. If you restored on each node, they are now separate clusters: stop the clients, keep one node, export any new writes from the others, and let those join with empty directories. If this node is meant to run alone, remove that setting`
+  `this node is the only member of its cluster, but its bootstrap list or join address names ${otherNodes.join(", ")}. After a restore, the other nodes must join this node with empty directories. If you restored on each node, they are now separate clusters: stop the clients, keep one node, save a snapshot of each other node, and let those join with empty directories. \`sealog kv restore --other-cluster --dry-run\` then lists the keys in which such a snapshot differs. If this node is meant to run alone, remove that setting`
 
 /**
  * Updates `membersById` from the membership entries that are in the log but not applied yet. A later entry
