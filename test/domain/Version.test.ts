@@ -11,5 +11,5 @@ it("the version constant equals the version in package.json", () => {
 it("the manual names the version of Effect that the tests use", () => {
   const read = (path: string) => readFileSync(join(import.meta.dirname, "../..", path), "utf8")
   const { effect } = JSON.parse(read("package.json")).devDependencies
-  expect(read("docs/embed/start.md")).toContain(`The tests run with Effect ${effect}.`)
+  expect(read("docs/internals/proof.md")).toContain(`| Runtimes | Effect ${effect},`)
 })
