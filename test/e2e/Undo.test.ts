@@ -162,6 +162,14 @@ it.live(
       expect(yield* count).toBe(0)
       expect((yield* inShell(`"$@" <${backup}`, ofStdin)).stdout).toContain(`${keyCount} restored`)
       yield* succeed("kv", "delete", "--all", ...at)
+      // The snapshot begins where the script has stopped reading.
+      writeFileSync(
+        `${backup}-labelled`,
+        Buffer.concat([Buffer.from("monday\n"), readFileSync(backup)])
+      )
+      const afterLabel = yield* inShell(`{ read -r label; "$@"; } <${backup}-labelled`, ofStdin)
+      expect(afterLabel.stdout).toContain(`${keyCount} restored`)
+      yield* succeed("kv", "delete", "--all", ...at)
       const reading = yield* inShell('"$@" | true', ["snapshot", "read", backup, ...kek])
       expect(reading).toMatchObject({ code: 0, stderr: "" })
 

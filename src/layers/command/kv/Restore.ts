@@ -63,7 +63,7 @@ export const command = Command.make(
       ? { key: yield* Key.bytesOf(key.value, options.isBase64) }
       : { ...(yield* Range.boundsOf(options)), all }
     const kek = yield* KekSource.layerOf(options)
-    const input = yield* Effect.flatMap(SnapshotReading.opened(file), RedirectedInput.repeatable)
+    const input = yield* RedirectedInput.repeatable(file, yield* SnapshotReading.opened(file))
     const { make } = yield* Effect.promise(() => import("../../operations/KvRestore.ts"))
     const store = yield* Client.service(options, KvStore)
     yield* GcTuning.keepYoungSmall
