@@ -125,10 +125,10 @@ const spanOf = Effect.fnUntraced(function* ({ dryRun, keys }: Options, report: R
     return refusal === undefined ? Span.only(keys.key) : yield* refusal
   }
   if (!Span.isNamed(keys) && !keys.all && !dryRun) return yield* new KeysNotSelected()
-  for (const { isUnset, name } of Span.idleBoundsOf(keys)) {
+  for (const bound of Span.idleBoundsOf(keys)) {
     // In a read, an empty bound means every key.
-    if (isUnset && dryRun) continue
-    const message = `the bound \`${name}\` spares no key, because it ${isUnset ? "is empty; give it a value, or omit it" : "lies outside the prefix; begin the bound with the prefix"}`
+    if (bound.isUnset && dryRun) continue
+    const message = Span.warningOf(bound, `the bound \`${bound.name}\``)
     yield* report({ _tag: "Warning", message })
   }
   return Span.of(keys)
