@@ -1,5 +1,6 @@
 /** Tests the proxy with real sockets. The tests wait for events, and use a test clock for delays. */
 import { describe, expect, it } from "@effect/vitest"
+import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Scope from "effect/Scope"
@@ -352,24 +353,32 @@ describe("the fault-injecting proxy between nodes", () => {
 describe("closing the scope of the fault-injecting proxy", () => {
   it.live("closes all its sockets and cancels all its timers", () =>
     Effect.gen(function* () {
-      const timers = () =>
-        process.getActiveResourcesInfo().filter((name) => name === "Timeout").length
+      // Counts only the proxy's timers, because the process also has those of the runner.
+      let timerCount = 0
+      const sleep = () =>
+        Effect.callback<void>(() => {
+          timerCount += 1
+          return Effect.sync(() => {
+            timerCount -= 1
+          })
+        })
+      const clock = Object.assign(Object.create(yield* Clock.Clock), { sleep })
       const target = yield* Sockets.listening
-      const before = timers()
       const scope = yield* Scope.make()
       const proxy = yield* Proxy.open({ target: target.address, random: () => 0 }).pipe(
-        Scope.provide(scope)
+        Scope.provide(scope),
+        Effect.provideService(Clock.Clock, clock)
       )
       const client = yield* Sockets.connecting(proxy.address)
       yield* until(() => target.ends.length === 1)
       proxy.set(Link.joined({ toTarget: Link.delay(60_000), toClient: Link.slow(1) }))
       client.send("late")
       target.ends[0]!.send("slow")
-      yield* until(() => timers() >= before + 2)
+      yield* until(() => timerCount >= 2)
       const held = yield* Sockets.connecting(proxy.address)
       yield* until(() => proxy.status().accepted === 2)
       yield* Scope.close(scope, Exit.void)
-      expect(timers()).toBeLessThan(before + 1)
+      expect(timerCount).toBe(0)
       yield* until(() => [client, held, target.ends[0]!].every(({ isClosed }) => isClosed))
       const late = yield* Sockets.connecting(proxy.address)
       yield* until(() => late.isClosed)
