@@ -88,19 +88,12 @@ it.live.each([1, 3])(
       yield* succeed("snapshot", "save", "--out", file, ...socket)
       yield* succeed("snapshot", "verify", file, ...kek)
       for (const each of nodes) expect((yield* stop(each, "SIGTERM")).code).toBe(0)
-      yield* succeed(
-        "snapshot",
-        "restore",
-        file,
-        "--data-dir",
-        place.directory,
-        "--name",
-        "n1",
-        ...kek
-      )
-      yield* serveAt(place, kek)
+      // The old path may hold a key file again.
+      const directory = fileOf("restored")
+      yield* succeed("snapshot", "restore", file, "--data-dir", directory, "--name", "n1", ...kek)
+      yield* serveAt({ ...place, directory }, kek)
       expect(yield* get(place, "before")).toBe("1")
-      expect((yield* sealog("kv", "get", "late", ...socket)).code).toBe(late.code)
+      expect((yield* sealog("kv", "get", "late", "--endpoint", place.listen)).code).toBe(late.code)
     })
 )
 
@@ -135,6 +128,7 @@ it.live(
       yield* stop(node, "SIGTERM")
       const replace = ["member", "replace", "n1", "--json", ...socketOf(other)]
       const { join: token } = json(yield* sealog(...replace)) as { readonly join: string }
+      Fs.rmSync(place.directory, { recursive: true, force: true })
       const joined = yield* serveAt(place, [...kek, "--join", token, "--peer-listen", place.peer])
       expect([yield* get(place, "before"), yield* get(place, "after")]).toEqual(["1", "2"])
       yield* untilCheckPasses(other)
@@ -192,6 +186,12 @@ it.live(
   (context) =>
     Effect.gen(function* () {
       const { all, node, place } = yield* start(1)
+      // A new node seals its key in the background, and would write that file to the mount.
+      const keyFile = Effect.sync(() => Fs.readFileSync(join(place.directory, "NODE-KEY")))
+      yield* until(
+        "sealed key",
+        Effect.filterOrFail(keyFile, (bytes) => !bytes.includes("-----BEGIN"))
+      )
       yield* Effect.gen(function* () {
         const mount = yield* Mount.tmpfsAt(place.directory, { sizeMebibytes: 1 })
         context.skip(typeof mount === "string", `cannot mount: ${mount}`)
