@@ -29,7 +29,10 @@ export interface PromiseLocks {
 }
 
 /** `refusal` fails the calls whose function has not begun when the client closes. */
-export function make(refusal: Effect.Effect<never, Error>): PromiseLocks {
+export function make(
+  refusal: Effect.Effect<never, Error>,
+  runFork: typeof Effect.runFork
+): PromiseLocks {
   const closing = Latch.makeUnsafe(false)
   const fibers = new Map<AbortController, Fiber.Fiber<unknown, unknown>>()
   const functions = new RunningCallback<OwnLocks>()
@@ -56,7 +59,7 @@ export function make(refusal: Effect.Effect<never, Error>): PromiseLocks {
       })
     )
     const start = Effect.sync(() => {
-      const fiber = Effect.runFork(Effect.tapError(locked, () => abort))
+      const fiber = runFork(Effect.tapError(locked, () => abort))
       fibers.set(controller, fiber)
       fiber.addObserver(() => fibers.delete(controller))
       return fiber

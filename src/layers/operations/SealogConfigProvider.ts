@@ -9,6 +9,7 @@ import * as Effect from "effect/Effect"
 import type * as Layer from "effect/Layer"
 import { KvStore } from "../../services/requests/KvStore.ts"
 import * as ByteArguments from "../decorators/ByteArguments.ts"
+import * as WarnOnce from "../program/WarnOnce.ts"
 import * as WholePrefix from "./WholePrefix.ts"
 
 /** Selects the keys of a provider. */
@@ -24,6 +25,9 @@ interface Tree {
   value?: Buffer
 }
 
+/** A program may reload its settings every few seconds. */
+const warnOnce = WarnOnce.make()
+
 /**
  * Reads the prefix, which may hold up to 4 MiB, and returns a provider of those values. To see later writes,
  * run this Effect again. If the read fails, the `cause` of the `SourceError` is the store's error.
@@ -31,17 +35,19 @@ interface Tree {
 export const make = Effect.fnUntraced(function* (
   options: Options
 ): Effect.fn.Return<ConfigProvider.ConfigProvider, ConfigProvider.SourceError, KvStore> {
+  const store = yield* KvStore
   const settings = yield* Effect.mapError(
-    WholePrefix.read(yield* KvStore, ByteArguments.of(options.prefix, "prefix")),
+    WholePrefix.read(store, ByteArguments.of(options.prefix, "prefix")),
     (cause) => new ConfigProvider.SourceError({ message: cause.message, cause })
   )
   const prefix = JSON.stringify(options.prefix)
   if (settings.length === 0) {
-    yield* Effect.logWarning(
+    yield* warnOnce(
+      store,
       `no key has the prefix ${prefix}; check the prefix and the cluster's address`
     )
   } else if (settings.some(({ name }) => name.toString().startsWith("/"))) {
-    yield* Effect.logWarning(`a key has a / after the prefix ${prefix}; add the / to the prefix`)
+    yield* warnOnce(store, `a key has a / after the prefix ${prefix}; add the / to the prefix`)
   }
   // No path leads to a key that is not text.
   const named = settings.filter(({ name }) => isUtf8(name))

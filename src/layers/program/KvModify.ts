@@ -30,6 +30,8 @@ export class KeyContended extends ReadableError.WithSchema<KeyContended>()("KeyC
 
 export const attemptsMax = 256
 
+import * as WarnOnce from "./WarnOnce.ts"
+
 type Store = KvStore["Service"]
 
 interface Turns {
@@ -140,15 +142,9 @@ function lifetimeAfter(
 const isLifetimeOmitted = ({ expiresAt, keepExpiry, lease, ttl }: Options): boolean =>
   keepExpiry === undefined && [expiresAt, lease, ttl].every(isAbsent)
 
-const warnedStores = new WeakSet<Store>()
-
-function warnOnce(store: Store): Effect.Effect<void> {
-  if (warnedStores.has(store)) return Effect.void
-  warnedStores.add(store)
-  return Effect.logWarning(
-    "modify or upsert removed the deadline of a key, which is now permanent; pass `keepExpiry: true` to keep the deadline, or `keepExpiry: false` if you mean to remove it"
-  )
-}
+const warnOnce = WarnOnce.make()
+const deadlineRemoved =
+  "modify or upsert removed the deadline of a key, which is now permanent; pass `keepExpiry: true` to keep the deadline, or `keepExpiry: false` if you mean to remove it"
 
 export interface Replacement<A> {
   readonly bytes: Uint8Array
@@ -193,7 +189,7 @@ export const run = <A, E, R>(
                 write,
                 transact: (txn) => observe(ExpiringWrites.txn(store, txn))
               })
-              if (succeeded && mayWarn && hadDeadline) yield* warnOnce(store)
+              if (succeeded && mayWarn && hadDeadline) yield* warnOnce(store, deadlineRemoved)
               if (succeeded) return replacement.result
               entry = yield* current ?? read()
             }

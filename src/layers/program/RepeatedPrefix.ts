@@ -6,6 +6,7 @@
  */
 import * as Effect from "effect/Effect"
 import type { KvStore } from "../../services/requests/KvStore.ts"
+import * as WarnOnce from "./WarnOnce.ts"
 
 const names = ["prefix", "from", "until"] as const
 
@@ -18,29 +19,24 @@ export interface RepeatedPrefix {
   readonly warnOnce: Warn
 }
 
-const warnedPrefixes = new WeakMap<KvStore["Service"], Set<string>>()
-/** A program may have a prefix for each of its users. */
-const warnedPrefixesMax = 64
+const warnOnce = WarnOnce.make()
 
 /** Without a separator, as in the prefix "2", a correct bound can begin with the prefix by chance. */
 const finalSeparator = /[^\p{L}\p{M}\p{N}]$/u
 
 export function make(store: KvStore["Service"], prefix: string): RepeatedPrefix {
-  const warnIf =
-    (isDue: () => boolean): Warn =>
+  const warnBy =
+    (log: (message: string) => Effect.Effect<void>): Warn =>
     (call, bounds) =>
       Effect.suspend(() => {
         const suspects = names.filter((name) => bounds[name]?.startsWith(prefix))
-        if (suspects.length === 0 || !finalSeparator.test(prefix) || !isDue()) return Effect.void
-        return Effect.logWarning(
+        if (suspects.length === 0 || !finalSeparator.test(prefix)) return Effect.void
+        return log(
           `KvValues.${call} may select the wrong records, because the view's prefix is repeated in \`${suspects.join("` and `")}\`. A view adds its prefix to each bound, so leave the prefix out`
         )
       })
-  const claimWarning = (): boolean => {
-    const prefixes = warnedPrefixes.get(store) ?? new Set<string>()
-    if (prefixes.has(prefix) || prefixes.size >= warnedPrefixesMax) return false
-    warnedPrefixes.set(store, prefixes.add(prefix))
-    return true
+  return {
+    warn: warnBy(Effect.logWarning),
+    warnOnce: warnBy((message) => warnOnce(store, message, prefix))
   }
-  return { warn: warnIf(() => true), warnOnce: warnIf(claimWarning) }
 }

@@ -402,3 +402,25 @@ it.live("`lockTtl` sets the lifetime of the promise client's locks, and must be 
       )
   })
 )
+
+it.live("the promise client logs to stderr, and never to stdout", () =>
+  Effect.gen(function* () {
+    const { address } = yield* servedNode
+    const [log, error] = (["log", "error"] as const).map((name) =>
+      vi.spyOn(console, name).mockImplementation(() => {})
+    )
+    yield* Effect.addFinalizer(() => Effect.sync(() => vi.restoreAllMocks()))
+    yield* Effect.promise(async () => {
+      const options = { endpoints: [address], colour: "blue" }
+      await using client = await connect(options)
+      await client.deleteRange({ prefix: "a/", until: undefined })
+      const { leaseId, signal } = await client.leases.keep("1 second")
+      await client.leases.revoke(leaseId)
+      if (!signal.aborted) await once(signal, "abort")
+    })
+    expect(log!.mock.calls).toEqual([])
+    expect(error!.mock.calls.map((words) => words.join(" "))).toEqual(
+      ["unknown options", "`until`", "lease was lost"].map((text) => expect.stringContaining(text))
+    )
+  })
+)

@@ -150,14 +150,14 @@ it.live(
 )
 
 it.live(
-  "the config provider warns if its prefix matches no key or lacks the trailing slash, or if an array's indexes do not start at 0",
+  "the config provider warns once if its prefix matches no key or lacks the trailing slash, or if an array's indexes do not start at 0",
   () =>
     withKeys(
       { "hosts/1": "a", "hosts/2": "b", "good_hosts/0": "a" },
       Effect.gen(function* () {
         const lines = new LogLines()
         const hosts = Config.option(Config.schema(Schema.Array(Schema.String), "hosts"))
-        for (const prefix of ["ap/", "app", "app/", "app/good_"]) {
+        for (const prefix of ["ap/", "ap/", "app", "app", "app/", "app/good_"]) {
           yield* Effect.all([hosts, hosts]).pipe(
             Effect.provide(SealogConfigProvider.layer({ prefix })),
             Effect.provide(Logger.layer([lines.logger]))

@@ -87,13 +87,14 @@ it.effect.each([
   [{ until: undefined }, 100, ["until"]],
   [{ prefix: undefined, until: "c" }, 101, ["prefix"]]
 ] as const)(
-  "Kv.deleteRange warns only if a bound is unset or lies outside the prefix, and so excludes no key from the deletion: %j",
+  "Kv.deleteRange warns once, and only if a bound is unset or lies outside the prefix, and so excludes no key from the deletion: %j",
   ([bounds, deletedCount, names]) =>
     Effect.gen(function* () {
       yield* fill
       const { all, logger } = new LogLines()
       const call = Kv.deleteRange({ prefix: "a/", ...bounds })
       expect(yield* Effect.provide(call, Logger.layer([logger]))).toMatchObject({ deletedCount })
+      yield* Effect.provide(call, Logger.layer([logger]))
       expect(all).toMatchObject(
         names.map((name) => ({ level: "Warn", message: expect.stringContaining(`\`${name}\``) }))
       )
