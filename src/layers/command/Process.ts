@@ -12,6 +12,8 @@ export interface Output extends NodeJS.WritableStream {
   readonly isTTY?: boolean
   /** The width of the terminal. It is 0 or absent if the terminal does not report a width. */
   readonly columns?: number
+  /** The size of the output that waits for a slow reader. */
+  readonly writableLength?: number
 }
 
 /** The subset of the Node.js `process` object that commands use. */

@@ -8,6 +8,7 @@ import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
 import * as SecretFile from "../../encryption/SecretFile.ts"
 import * as UrgentWarning from "../../runtime/UrgentWarning.ts"
+import * as LogFlush from "../LogFlush.ts"
 import * as Output from "../Output.ts"
 
 const signals = ["SIGTERM", "SIGINT"] as const
@@ -42,6 +43,7 @@ export const ofProcess = Effect.fnUntraced(function* (
     Effect.fnUntraced(function* () {
       if (yield* hasHangingRead) {
         yield* UrgentWarning.log(`the node is closed, but ${hangingReadText(stop?.signal)}`)
+        yield* LogFlush.flush
         if (stop !== undefined) endBy(stop.signal)
       }
       clearTimeout(stop?.timer)
