@@ -70,7 +70,9 @@ describe("sealog serve --log-access", () => {
         environment: { SEALOG_LOG_ACCESS: "a/," }
       })
       const { code, stderr } = yield* node.end
-      expect(stderr).toMatch(/log-access.*none of them empty/s)
+      expect(stderr).toMatch(
+        /^sealog: Invalid value for SEALOG_LOG_ACCESS\. Expected [^(]*none of them empty/
+      )
       expect(code).toBe(1)
     })
   )

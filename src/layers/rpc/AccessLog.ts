@@ -15,6 +15,7 @@ import * as ForwardedHeader from "../../domain/api/ForwardedHeader.ts"
 import { find, type PayloadOf, roleOf, type SuccessOf } from "../../domain/api/Operations.ts"
 import * as KvResult from "../../domain/kv/Result.ts"
 import * as Level from "../../domain/level/Level.ts"
+import * as PrintableText from "../../domain/PrintableText.ts"
 import { AccessAdmin } from "../../services/administration/AccessAdmin.ts"
 import { NodeStatus } from "../../services/node/NodeStatus.ts"
 import * as AccessLines from "./AccessLines.ts"
@@ -83,17 +84,28 @@ export const make = Effect.fnUntraced(function* (texts: ReadonlyArray<string>) {
   return wrap
 })
 
+/** Characters of patterns and lists. They cause only a warning, because a key may contain them too. */
+const literalCharacters: ReadonlyArray<readonly [pattern: RegExp, name: string]> = [
+  [/\*/, "the *"],
+  [/^\^/, "the ^"],
+  [/,/, "the comma"],
+  [/;/, "the semicolon"],
+  [/\s/, "the space"],
+  [/^["']|["']$/, "the quote"]
+]
+
 const warnOfSlips = Effect.fnUntraced(function* (texts: ReadonlyArray<string>) {
   if (texts.includes("")) {
     yield* Effect.logWarning(
       "the access log has an empty prefix, so it logs the name of every requested key in plaintext"
     )
   }
-  if (texts.some((text) => text.includes(","))) {
-    yield* Effect.logWarning(
-      "a prefix of the access log contains a comma, and counts as one prefix; pass several prefixes separately"
-    )
-  }
+  const slips = literalCharacters.filter(([pattern]) => texts.some((text) => pattern.test(text)))
+  if (slips.length === 0) return
+  const prefixes = texts.map((text) => PrintableText.inLine(`'${text}'`)).join(" and ")
+  yield* Effect.logWarning(
+    `the access log covers only keys that begin with exactly ${prefixes}, including ${slips.map(([, name]) => name).join(" and ")}; write each prefix without a pattern, as in shop/, and pass several prefixes separately`
+  )
 })
 
 interface Call {

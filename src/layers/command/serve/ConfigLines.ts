@@ -13,9 +13,10 @@ export interface Finding {
    * - `unreadable`: the line might hide any setting.
    * - `noKek`: the line was meant to set a KEK. That is harmless if the KEK has another source.
    * - `cut`: the value ends at a `#`.
+   * - `replaced`: the line replaces a list, and does not add to it.
    * - `noFile`: the path of the file is empty.
    */
-  readonly kind: "unreadable" | "noKek" | "cut" | "noFile"
+  readonly kind: "unreadable" | "noKek" | "cut" | "replaced" | "noFile"
   /** Names the line or the variable, but never contains a value. */
   readonly reason: string
 }
@@ -51,9 +52,30 @@ export function of(text: string): ConfigLines {
         `only the part of ${name} before # is used. If that is right, put a space before #; otherwise quote the value`
       )
     }
+    if (
+      name === "SEALOG_LOG_ACCESS" &&
+      dropsItem({ before: values.get(name) ?? "", after: value })
+    ) {
+      report(
+        "replaced",
+        `${name} replaces its earlier line. Put all prefixes on one line, separated by commas`
+      )
+    }
     if (name !== "") values.set(name, value)
   }
   return { values, findings }
+}
+
+function dropsItem({
+  after,
+  before
+}: {
+  readonly before: string
+  readonly after: string
+}): boolean {
+  const itemsOf = (list: string) => list.split(",").map((item) => item.trim())
+  const kept = new Set(["", ...itemsOf(after)])
+  return itemsOf(before).some((item) => !kept.has(item))
 }
 
 export const kekVariables: ReadonlyArray<string> = [

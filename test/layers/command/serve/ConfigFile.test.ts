@@ -96,3 +96,17 @@ it.live(
       expect(read()).toEqual([data, kek, `cat ${kek}`, 3])
     })
 )
+
+it.each([
+  ["a/", "b/", ["replaced"]],
+  ["a/, b/", "b/,c/,a/", []],
+  ["", "b/", []]
+])(
+  "a line of SEALOG_LOG_ACCESS with %j, and then one with %j, has the findings %j",
+  (first, second, kinds) => {
+    const { findings, values } = ConfigLines.of(
+      `SEALOG_LOG_ACCESS=${first}\nSEALOG_LOG_ACCESS=${second}`
+    )
+    expect([findings.map(({ kind }) => kind), [...values.values()]]).toEqual([kinds, [second]])
+  }
+)
