@@ -125,18 +125,25 @@ export const open = Effect.fnUntraced(function* (
     unreachable(message)
   )
   const propagating = TraceParent.propagating(Context.get(context, RpcClient.Protocol))
-  const rpc = yield* RpcClient.make(SealogApi, { disableTracing: true }).pipe(
-    Effect.map((client) => direct.over(client)),
-    Effect.provideContext(Context.add(context, RpcClient.Protocol, propagating))
+  const plainRpc = yield* Effect.provideContext(
+    RpcClient.make(SealogApi, { disableTracing: true }),
+    Context.add(context, RpcClient.Protocol, propagating)
   )
+  const rpc = direct.over(plainRpc)
   yield* Deferred.await(connected)
   const ask: RpcConnection["ask"] = (call) => answered(endpoint, call(rpc))
   const lost = new ConnectionLost({ endpoint, cause: "the connection went silent" })
+  // Any answer shows that the node is up, even a refusal. The first release knows no frames.
+  const probe = Effect.catchTag(
+    ask(() => unlessLost(direct.sendEmpty(plainRpc))),
+    "RequestDied",
+    () => ask((node) => unlessLost(node.AdminStatus()))
+  )
   const connection: RpcConnection = {
     endpoint,
     ask,
     isAnswering: () => pulse.isFresh,
-    answers: Effect.mapError(pulse.awaited(ask(probe)), ({ cause }) =>
+    answers: Effect.mapError(pulse.awaited(probe), ({ cause }) =>
       unreachable(`no answer: ${cause}`)
     ),
     silence: Effect.andThen(
@@ -149,9 +156,11 @@ export const open = Effect.fnUntraced(function* (
   return connection
 })
 
-/** Checks that the node responds, by asking for its status. Even `AccessDenied` shows that the node is up. */
-const probe = (node: Rpc) =>
-  Effect.catchTag(Effect.asVoid(node.AdminStatus()), "AccessDenied", () => Effect.void)
+/** Succeeds with any response of the node, whether a result or a refusal. */
+const unlessLost = <A, E>(call: Effect.Effect<A, E>): Effect.Effect<void, RpcClientError> =>
+  Effect.catch(Effect.asVoid(call), (failure) =>
+    failure instanceof RpcClientError ? Effect.fail(failure) : Effect.void
+  )
 
 /**
  * Marks a request as forwarded, with headers that name the recipient and the original caller. Any node other

@@ -70,6 +70,19 @@ export class DirectClient {
     return { ...rpc, KvWriteAll, KvGetAll, Watch } as Rpc
   }
 
+  /**
+   * Sends a frame without calls, by the cheapest path. It leaves an offer unnoticed, because the response
+   * that switches the path also tells the sender of frames what else the node supports.
+   */
+  sendEmpty(rpc: Rpc): Served {
+    const frame = { keys: [], stale: true }
+    return Effect.suspend(() =>
+      this.isOffered
+        ? this.send({ _tag: "Gets", id: this.nextId(), ...frame })
+        : rpc.KvGetAll(frame)
+    )
+  }
+
   /** Wraps the connection's reader. When the reader fails or closes, all pending requests fail. */
   readerOf(reader: Socket.Socket["reader"]): Socket.Socket["reader"] {
     return Effect.gen({ self: this }, function* () {

@@ -1,0 +1,117 @@
+/** SPEC §7: the probe of a quiet connection is an empty frame, and needs an answer from the node. */
+import { describe, expect, it } from "@effect/vitest"
+import * as Clock from "effect/Clock"
+import * as Effect from "effect/Effect"
+import * as Exit from "effect/Exit"
+import * as Fiber from "effect/Fiber"
+import * as Latch from "effect/Latch"
+import * as Scope from "effect/Scope"
+import type { Endpoint } from "../../../src/domain/Endpoint.ts"
+import * as Dial from "../../../src/layers/socket/Dial.ts"
+import * as Connection from "../../../src/layers/wire/Connection.ts"
+import * as DirectFrames from "../../support/DirectFrames.ts"
+import * as Fibers from "../../support/Fibers.ts"
+import * as Stub from "../../support/ProcessStubServices.ts"
+import * as Sockets from "../../support/Sockets.ts"
+import * as StubNode from "../../support/StubNode.ts"
+
+/** Opens a connection. Its `probe` first lets two seconds of silence pass on the client's clock. */
+const connect = Effect.fnUntraced(function* (to: Endpoint, isDirect: boolean) {
+  const real = yield* Clock.Clock
+  let aheadNanos = 0n
+  const clock = Object.assign(Object.create(real), {
+    monotonicTimeNanosUnsafe: () => real.monotonicTimeNanosUnsafe() + aheadNanos
+  })
+  const opening = Connection.open("node", Dial.withoutTls(to))
+  const connection = yield* Effect.provideService(opening, Clock.Clock, clock)
+  if (isDirect) yield* DirectFrames.on(connection)
+  const probe = Effect.suspend(() => {
+    aheadNanos += 2_000_000_000n
+    expect(connection.isAnswering()).toBe(false)
+    return connection.answers
+  })
+  return { connection, probe }
+})
+
+/** Serves a node that counts how often its whole status is read. */
+const counting = Effect.fnUntraced(function* (script: Partial<Stub.Script>) {
+  const counts = { status: 0 }
+  const nodeStatus = () => {
+    counts.status += 1
+    return {}
+  }
+  const endpoint = yield* StubNode.serve({ beforeWrite: Effect.void, ...script, nodeStatus })
+  // The server reads the status once, when its handlers start.
+  yield* (yield* connect(endpoint, false)).probe
+  counts.status = 0
+  return { counts, endpoint }
+})
+
+describe.each([true, false])("the probe of a quiet connection (direct path: %s)", (isDirect) => {
+  it.live("succeeds without the node's status", () =>
+    Effect.gen(function* () {
+      const { counts, endpoint } = yield* counting({ together: Stub.framesAccepted })
+      const { probe } = yield* connect(endpoint, isDirect)
+      for (let count = 0; count < 3; count++) yield* probe
+      expect(counts.status).toBe(0)
+    })
+  )
+
+  it.live("waits while the node is frozen, and fails when the connection ends", () =>
+    Effect.gen(function* () {
+      const { endpoint } = yield* counting({ together: Stub.framesAccepted })
+      const proxy = yield* StubNode.proxy(endpoint)
+      const { probe } = yield* connect(proxy.endpoint, isDirect)
+      yield* probe
+      yield* proxy.freeze
+      const probing = yield* Fibers.start(Effect.flip(probe))
+      yield* (yield* connect(endpoint, isDirect)).probe
+      expect(probing.pollUnsafe()).toBeUndefined()
+      yield* proxy.cut
+      expect(yield* Fiber.join(probing)).toMatchObject({ _tag: "EndpointUnreachable" })
+    })
+  )
+
+  it.live("takes the refusal of a node that is shutting down for an answer", () =>
+    Effect.gen(function* () {
+      const gate = Latch.makeUnsafe(false)
+      let isWriting = false
+      const writeAll: (typeof Stub.framesAccepted)["writeAll"] = (writes) => {
+        isWriting = true
+        return Effect.andThen(gate.await, Stub.framesAccepted.writeAll(writes))
+      }
+      const script = { beforeWrite: Effect.void, together: { ...Stub.framesAccepted, writeAll } }
+      const scope = yield* Scope.fork(yield* Effect.scope)
+      const serving = StubNode.serve(script, { proposalTimeoutMillis: 60_000 })
+      const endpoint = yield* Scope.provide(serving, scope)
+      const { probe } = yield* connect(endpoint, isDirect)
+      const other = yield* DirectFrames.on((yield* connect(endpoint, false)).connection)
+      yield* Fibers.start(other.write(DirectFrames.putOf("a")))
+      yield* Sockets.until(() => isWriting)
+      const stopping = yield* Fibers.start(Scope.close(scope, Exit.void))
+      expect(yield* Effect.flip(other.get("a"))).toMatchObject({ _tag: "NodeStopped" })
+      yield* probe
+      yield* gate.open
+      yield* Fiber.join(stopping)
+    })
+  )
+})
+
+it.live("a probe falls back to the status if the node knows no frames", () =>
+  Effect.gen(function* () {
+    const { counts, endpoint } = yield* counting({})
+    const { probe } = yield* connect(endpoint, false)
+    for (let count = 0; count < 2; count++) yield* probe
+    expect(counts.status).toBe(2)
+  })
+)
+
+it.live("a probe leaves the node's offers to the first frame of calls", () =>
+  Effect.gen(function* () {
+    const { endpoint } = yield* counting({ together: Stub.framesAccepted })
+    const { connection, probe } = yield* connect(endpoint, false)
+    yield* probe
+    const response = yield* connection.ask((rpc) => rpc.KvGetAll({ keys: [], stale: true }))
+    expect(response).toMatchObject({ hasDirectPath: true })
+  })
+)
