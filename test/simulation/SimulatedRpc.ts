@@ -65,6 +65,8 @@ const checkMillis = 250
 const silenceMillisMax = 4_000
 
 export class SimulatedRpc {
+  /** How many gets were answered on the short way. */
+  shortGetCount = 0
   private readonly world: World
   private readonly servers = new Map<string, Server>()
 
@@ -84,7 +86,10 @@ export class SimulatedRpc {
     const serving = Effect.gen({ self: this }, function* () {
       const handlers = yield* Handlers.buildInProcess("client")
       const rpc = yield* Handlers.clientOver(handlers)
-      const client = yield* Effect.provideContext(withDirectPath(rpc), handlers)
+      const direct = withDirectPath(rpc, () => {
+        this.shortGetCount += 1
+      })
+      const client = yield* Effect.provideContext(direct, handlers)
       const member = yield* Handlers.clientInProcess("member")
       this.servers.set(name, { life, client, member, invitations: yield* Invitations })
     })
@@ -213,10 +218,20 @@ export class SimulatedRpc {
 }
 
 /** Adds the shipped direct path to a client, with its offer and its bytes. `carry` delays the whole call. */
-const withDirectPath = Effect.fnUntraced(function* (rpc: RpcConnection.Rpc) {
+const withDirectPath = Effect.fnUntraced(function* (
+  rpc: RpcConnection.Rpc,
+  onShortGet: () => void
+) {
   const open = yield* DirectServer.make
   const client: DirectClient = new DirectClient((bytes) => deliver(bytes, receive))
-  const connection = open((bytes) => Effect.sync(() => deliver(bytes, client.receive)))
+  const connection = open(
+    (bytes) => Effect.sync(() => deliver(bytes, client.receive)),
+    (bytes) => {
+      onShortGet()
+      deliver(bytes, client.receive)
+      return true
+    }
+  )
   const receive = connection.receiverWith(yield* Effect.context<never>())
   yield* Effect.addFinalizer(() => connection.close)
   const offering = Effect.provideService(DirectServer.Current, connection)

@@ -31,6 +31,10 @@ export const isRead = (tag: string, payload: unknown): boolean =>
   ((tag === "KvTxn" || tag === "KvTxnExpiring") &&
     Txn.isReadOnly({ _tag: "Txn", ...(payload as Transaction) }))
 
+/** Returns the caller as whom a connection is served. A closed cluster serves no anonymous local user. */
+export const callerOf = (identity: Caller, isClosed: () => boolean): Caller =>
+  identity._tag === "Anybody" && isClosed() ? { _tag: "Stranger" } : identity
+
 /** Returns the name under which the caller appears in the node's diagnostic log. */
 export const nameOf = (access: Access, caller: Caller): string => {
   if (caller._tag === "Operator") return "the operator of a node"

@@ -32,8 +32,6 @@ import { ConnectionKind } from "./ConnectionKind.ts"
 import * as DeniedRequests from "./DeniedRequests.ts"
 import { type CallerRequest, judge, refusalFails, whileAllowed } from "./PermissionGuard.ts"
 
-const stranger = { _tag: "Stranger" } as const
-
 type Handler<E> = Effect.Effect<SuccessValue, E>
 
 /** Returns a wrapper that logs an administrative request with its outcome. */
@@ -99,15 +97,16 @@ const make = Effect.gen(function* () {
       const identity = isFromMember
         ? CallerHeader.decode(headers[CallerHeader.name])
         : fiber.getRef(RequestCaller)
-      const caller = identity._tag === "Anybody" && isClosed() ? stranger : identity
+      const caller = AccessPolicy.callerOf(identity, isClosed)
       const incoming = { caller, request, payload }
       const handler = withAccessLog?.(tracked, incoming, headers) ?? tracked
-      const tooMany = countRequest(fiber, incoming)
-      if (tooMany !== undefined) {
-        return Schema.is(rpc.errorSchema)(tooMany)
-          ? Effect.fail(tooMany as never)
-          : Effect.die(tooMany)
+      const counted = countRequest(incoming)
+      if (typeof counted !== "function") {
+        return Schema.is(rpc.errorSchema)(counted)
+          ? Effect.fail(counted as never)
+          : Effect.die(counted)
       }
+      fiber.addObserver(counted)
       if (AccessPolicy.isFrame(request)) {
         const frame = serveFrame(handler, incoming, isFromMember)
         return isFromMember ? Effect.provideService(frame, RequestCaller, caller) : frame
@@ -128,7 +127,7 @@ const make = Effect.gen(function* () {
         return Effect.provideService(reportedResponse, RequestCaller, caller)
       }
       const response = refusalFails(authorize(handler, incoming), (refusal) => {
-        // Every client sends `AdminStatus` as a liveness probe, so denials of this request are not logged.
+        // Clients ask for `AdminStatus` by themselves, to find the leader, so its denials are not logged.
         if (request !== "AdminStatus")
           logDenial(request, AccessPolicy.nameOf(access, caller), refusal)
       })

@@ -6,7 +6,6 @@
  */
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
-import type * as Fiber from "effect/Fiber"
 import * as Layer from "effect/Layer"
 import type { Caller } from "../../domain/access/AccessPolicy.ts"
 import * as Operations from "../../domain/api/Operations.ts"
@@ -71,19 +70,12 @@ export const layer: Layer.Layer<ClientQuotas, never, AccessAdmin | NodeConfig> =
  */
 export const makeInFlightLimit = Effect.gen(function* () {
   const { holderOf, shares } = yield* ClientQuotas
-  /**
-   * Counts the request as in progress until its fiber ends. Returns an error instead if a limit is reached.
-   */
-  return (
-    fiber: Fiber.Fiber<unknown, unknown>,
-    { caller, payload, request }: CallerRequest
-  ): TooManyProposals | undefined => {
+  /** Counts the request as in progress, and returns the function that ends the count, or the refusal. */
+  return ({ caller, payload, request }: CallerRequest): (() => void) | TooManyProposals => {
     const load = Operations.loadOf(request, payload)
     const holder = holderOf(caller)
     const full = shares.take(load, holder)
-    if (full !== undefined) return refusalOf(full)
-    fiber.addObserver(() => shares.give(load, holder))
-    return undefined
+    return full === undefined ? () => shares.give(load, holder) : refusalOf(full)
   }
 })
 

@@ -3,7 +3,8 @@
  *
  * This module replaces only the transport. A frame passes the same middleware and the same handler as through
  * RPC, so the same rights, shares, budgets and forwarding apply. Each frame runs in a fiber of its own. A
- * defect therefore fails only that frame, and the end of the connection withdraws the frame's writes.
+ * defect therefore fails only that frame, and the end of the connection withdraws the frame's writes. Only
+ * a frame with one get tries `ShortGets` first.
  * Proof: `test/layers/rpc/DirectServer.test.ts`, `test/security/WaysIn.test.ts`.
  */
 import * as Cause from "effect/Cause"
@@ -21,12 +22,15 @@ import { AuthMiddleware } from "../../domain/api/AccessApi.ts"
 import * as DirectMessage from "../../domain/api/DirectMessage.ts"
 import type { FailureOf, PayloadOf, SuccessOf } from "../../domain/api/Operations.ts"
 import { SealogApi } from "../../domain/api/SealogApi.ts"
+import { RequestCaller } from "../../services/rpc/RequestCaller.ts"
+import { SocketWriter } from "../socket/Writer.ts"
 import * as DirectReader from "../wire/DirectReader.ts"
 import { ConnectionKind } from "./ConnectionKind.ts"
 import { DirectWatchers, type Write } from "./DirectWatchers.ts"
 import { RpcDrain } from "./Drain.ts"
 import * as KvFrames from "./KvFrames.ts"
 import * as ResponseBudget from "./ResponseBudget.ts"
+import * as ShortGets from "./ShortGets.ts"
 
 type Tag = keyof KvFrames.Handlers
 type Served = Effect.Effect<SuccessOf<Tag>, FailureOf<Tag>>
@@ -52,6 +56,7 @@ export const make = Effect.gen(function* () {
   const drain = yield* RpcDrain
   const isTraced = (yield* Tracer.Tracer) !== Tracer.nativeTracer
   const client = new Rpc.ServerClient(0)
+  const openShortWay = isTraced ? undefined : yield* ShortGets.make
 
   const serve = <T extends Tag>(tag: T, id: number, payload: PayloadOf<T>, write: Write) => {
     const request = {
@@ -73,28 +78,37 @@ export const make = Effect.gen(function* () {
     return isTraced ? withSpan(tracked, tag) : tracked
   }
 
-  return (write: Write): Connection => {
+  return (write: Write, tryWrite: ShortGets.Connection["tryWrite"]): Connection => {
     const fibers = new Map<number, Fiber.Fiber<unknown, unknown>>()
     const watchers = new DirectWatchers(write)
+    let shortGets: ShortGets.ShortGets | undefined
     return {
       watchers,
-      close: Effect.suspend(() => Fiber.interruptAll([...fibers.values()])),
+      close: Effect.suspend(() => {
+        shortGets?.cancelAll()
+        return Fiber.interruptAll([...fibers.values()])
+      }),
       receiverWith: (context) => {
         const runFork = Effect.runForkWith(context)
-        const start = (id: number, exchange: Effect.Effect<unknown, unknown>): boolean => {
-          if (fibers.has(id)) return false
-          const fiber = runFork(exchange)
+        const start = <T extends Tag>(tag: T, frame: PayloadOf<T> & { readonly id: number }) => {
+          const { id } = frame
+          const fiber = runFork(serve(tag, id, frame, write))
           fibers.set(id, fiber)
           fiber.addObserver(() => fibers.delete(id))
-          return true
         }
+        const restart = (frame: ShortGets.Frame): void => start("KvGetAll", frame)
+        const identity = Context.get(context, RequestCaller)
+        shortGets = openShortWay?.({ identity, restart, tryWrite })
         return (message) => {
           switch (message._tag) {
             case "Writes":
-              return start(message.id, serve("KvWriteAll", message.id, message, write))
             case "Gets":
-              return start(message.id, serve("KvGetAll", message.id, message, write))
+              if (fibers.has(message.id) || shortGets?.has(message.id)) return false
+              if (message._tag === "Writes") start("KvWriteAll", message)
+              else if (!shortGets?.take(message)) start("KvGetAll", message)
+              return true
             case "Cancellation":
+              shortGets?.cancel(message.id)
               fibers.get(message.id)?.interruptUnsafe()
               return true
             case "Acknowledgement":
@@ -148,8 +162,12 @@ export const makeOnSocket = Effect.map(make, (open) =>
   ) {
     // A member names the original caller in a header, and a direct message has no headers.
     if ((yield* ConnectionKind) === "member") return yield* serveRpc(socket)
-    const { write } = yield* socket.writer
-    const connection = open(write)
+    const writer = yield* socket.writer
+    const connection = open(writer.write, (bytes) => {
+      if (!(writer instanceof SocketWriter && writer.isFree)) return false
+      writer.post(bytes)
+      return true
+    })
     const reader = Effect.gen(function* () {
       const { pull, upgrade } = yield* socket.reader
       yield* Effect.addFinalizer(() => connection.close)

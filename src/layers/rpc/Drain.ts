@@ -21,10 +21,8 @@ export class RpcDrain extends Context.Service<
      * succeeds or not.
      */
     readonly count: <A, E, R>(exchange: Effect.Effect<A, E, R>) => Effect.Effect<A, E, R>
-    /** Runs a request, or fails with `NodeStopped` if draining has begun. */
-    readonly serve: <A, E, R>(
-      request: Effect.Effect<A, E, R>
-    ) => Effect.Effect<A, E | NodeStopped, R>
+    /** Returns the error for a new request, once draining has begun. */
+    readonly refusal: () => NodeStopped | undefined
     /** Returns true once draining has begun. */
     readonly isDraining: () => boolean
     /**
@@ -59,10 +57,7 @@ const make = Effect.gen(function* () {
         idle.closeUnsafe()
         return Effect.ensuring(exchange, end)
       }),
-    serve: <A, E, R>(request: Effect.Effect<A, E, R>) =>
-      Effect.suspend(
-        (): Effect.Effect<A, E | NodeStopped, R> => (isDraining ? Effect.fail(stopping) : request)
-      ),
+    refusal: () => (isDraining ? stopping : undefined),
     isDraining: () => isDraining,
     draining: Effect.andThen(drainStarted.await, Effect.fail(stopping)),
     drain: Effect.suspend(() => {

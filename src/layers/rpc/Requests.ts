@@ -8,6 +8,7 @@
  */
 import * as Effect from "effect/Effect"
 import type * as Headers from "effect/http/Headers"
+import type { Caller } from "../../domain/access/Caller.ts"
 import * as ForwardedHeader from "../../domain/api/ForwardedHeader.ts"
 import { NodeStopped, NotLeader } from "../../domain/engine/Errors.ts"
 import { AccessDenied } from "../../domain/grants/Errors.ts"
@@ -22,19 +23,21 @@ export interface RequestMetadata {
 }
 
 /**
- * Rejects clients if this node was removed from the cluster. A removed node no longer receives the log, so it
- * would keep serving clients whose access was revoked. The node's operator can still read the node's data.
+ * Builds a function that returns why this node starts no request of a caller now: the node is shutting down,
+ * or was removed from the cluster. A removed node no longer receives the log, so it would keep serving
+ * clients whose access was revoked. The node's operator can still read the node's data.
  */
-const makeUnlessRemoved = Effect.gen(function* () {
+export const makeRefusalOf = Effect.gen(function* () {
+  const drain = yield* RpcDrain
   const status = yield* NodeStatus
-  return <A, E, R>(request: Effect.Effect<A, E, R>): Effect.Effect<A, E | NotLeader, R> =>
-    Effect.flatMap(RequestCaller, (caller): Effect.Effect<A, E | NotLeader, R> => {
-      if (caller._tag !== "Client") return request
-      const unready = unreadyOf(status)
-      return unready?.reason === "Removed"
-        ? Effect.fail(new NotLeader({ leader: undefined, detail: unready.detail }))
-        : request
-    })
+  const removal = (): NotLeader | undefined => {
+    const unready = unreadyOf(status)
+    return unready?.reason === "Removed"
+      ? new NotLeader({ leader: undefined, detail: unready.detail })
+      : undefined
+  }
+  return (caller: Caller): NodeStopped | NotLeader | undefined =>
+    drain.refusal() ?? (caller._tag === "Client" ? removal() : undefined)
 })
 
 /**
@@ -54,7 +57,12 @@ const keepLocalIfFromMember = <A, E, R>(request: Effect.Effect<A, E, R>): Effect
 
 export const make = Effect.gen(function* () {
   const drain = yield* RpcDrain
-  const unlessRemoved = yield* makeUnlessRemoved
+  const refusalOf = yield* makeRefusalOf
+  const unlessRefused = <A, E, R>(request: Effect.Effect<A, E, R>) =>
+    Effect.flatMap(RequestCaller, (caller): Effect.Effect<A, E | NodeStopped | NotLeader, R> => {
+      const refusal = refusalOf(caller)
+      return refusal === undefined ? request : Effect.fail(refusal)
+    })
   // Read the node's identity only once. It is known before requests are served, and never changes.
   const self = (yield* NodeStatus).read()
   const ownMark = ForwardedHeader.valueFor(self)
@@ -82,15 +90,14 @@ export const make = Effect.gen(function* () {
       request: Effect.Effect<A, E, R>
     ): Effect.Effect<A, Exclude<E, AccessDenied> | NodeStopped | NotLeader, R> => {
       const mark = headers[ForwardedHeader.name]
-      if (mark === undefined)
-        return withNodeName(drain.serve(unlessRemoved(keepLocalIfFromMember(request))))
+      if (mark === undefined) return withNodeName(unlessRefused(keepLocalIfFromMember(request)))
       if (mark !== ownMark) return notLeader
       // A leader that is shutting down does not start forwarded requests.
       return Effect.suspend(
         (): Effect.Effect<A, Exclude<E, AccessDenied> | NodeStopped | NotLeader, R> =>
           drain.isDraining()
             ? notLeader
-            : withNodeName(drain.serve(Effect.provideService(request, ForwardedRequest, true)))
+            : withNodeName(Effect.provideService(request, ForwardedRequest, true))
       )
     }
   }

@@ -49,7 +49,8 @@ const listening = (options: Listeners.Options) =>
     SocketServer.SocketServer,
     Effect.gen(function* () {
       const withRoom = yield* ResponseBudget.make
-      const withDirectPath = yield* DirectServer.makeOnSocket
+      // The batches of `ShortGets` reserve their memory as one further connection.
+      const withDirectPath = yield* withRoom(DirectServer.makeOnSocket)
       const { address, run } = yield* Listeners.make(options)
       return {
         address,

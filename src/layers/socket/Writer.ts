@@ -50,6 +50,11 @@ export class SocketWriter implements Socket.Writer {
     return this.waiting[0]?.since
   }
 
+  /** Whether a frame would go straight to the socket. */
+  get isFree(): boolean {
+    return this.waiting.length === 0 && !this.socket.writableNeedDrain
+  }
+
   /**
    * Returns once the last bytes are in the socket's buffer and the buffer is not full. Fails if the
    * connection closes. Interruption ends the wait, but the frame is still sent.
@@ -65,7 +70,7 @@ export class SocketWriter implements Socket.Writer {
       }
       if (!socket.writable) return closed
       const bytes = typeof chunk === "string" ? Buffer.from(chunk) : chunk
-      const isFree = this.waiting.length === 0 && !socket.writableNeedDrain
+      const { isFree } = this
       if (isFree && bytes.length <= pieceBytes && socket.write(bytes)) return Effect.void
       const sentBytes = isFree && bytes.length <= pieceBytes ? bytes.length : 0
       return Effect.callback<void, Socket.SocketError>((resume) => {
