@@ -102,10 +102,12 @@ export {
   checkCluster,
   compact,
   encryptEverything,
+  grantAccess,
   type ImportOptions,
   importKeys,
   purge,
-  replaceMember
+  replaceMember,
+  revokeAccess
 } from "./layers/operations/ClientProcedures.ts"
 export type {
   Event as CompactEvent,
@@ -118,6 +120,13 @@ export type {
   Result as EncryptResult
 } from "./layers/operations/EncryptEverything.ts"
 export { AuditUnavailable, reasonsOf as auditReasons } from "./layers/operations/EncryptionAudit.ts"
+export type {
+  Failure as GrantAccessFailure,
+  Options as GrantAccessOptions,
+  Result as GrantAccessResult,
+  Revoked as RevokeAccessResult,
+  RevokeFailure as RevokeAccessFailure
+} from "./layers/operations/GrantAccess.ts"
 export {
   type Event as ImportEvent,
   type Failure as ImportFailure,
@@ -187,8 +196,14 @@ export {
   SpaceLow,
   TooManyProposals
 } from "./domain/engine/Errors.ts"
-/** The cluster does not allow this client to make the request. */
-export { AccessDenied } from "./domain/grants/Errors.ts"
+/** Errors of access control. `AccessDenied` means that this client may not make the request. */
+export {
+  AccessDenied,
+  AccessRefused,
+  ClientNameInvalid,
+  GrantInvalid,
+  NoClientAddress
+} from "./domain/grants/Errors.ts"
 export {
   ExportInvalid,
   KeyEmpty,

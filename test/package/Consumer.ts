@@ -129,15 +129,18 @@ export const log = SharedLogSql.layer({ log: "orders" })
 `,
   "lone-procedures.ts": `
 import * as Stream from "effect/Stream"
-import { changeKek, encryptEverything, importKeys, replaceMember, runProcedure } from "sealog/client"
+import { changeKek, encryptEverything, grantAccess, importKeys, replaceMember, revokeAccess, runProcedure } from "sealog/client"
 export const events = Stream.runCollect(encryptEverything)
 export const encrypt = runProcedure(encryptEverything)
 export const change = (options: Parameters<typeof changeKek>[0]) => runProcedure(changeKek(options))
 export const replace = (name: Parameters<typeof replaceMember>[0]) => runProcedure(replaceMember(name))
+export const grant = runProcedure(grantAccess({ name: "acme", role: "read", all: true }))
+export const revoke = runProcedure(revokeAccess("acme"))
 export const load = runProcedure(importKeys({ from: "keys.jsonl", format: "jsonl" }))
 `,
   "lone-restore.ts": `
-import { NodeName, restoreSnapshot, runProcedure } from "sealog"
+import { NodeName, restoreSnapshot, runProcedure, verifySnapshot } from "sealog"
+export const verify = runProcedure(verifySnapshot({ from: "saved" }))
 export const events = restoreSnapshot({ from: "saved", directory: "data", nodeName: NodeName.make("n1") })
 export const restore = runProcedure(events)
 `,
@@ -148,6 +151,8 @@ export const encrypt = runProcedure(events)
 export const change = (options: Parameters<typeof NodeProcedures.changeKek>[0]) => runProcedure(NodeProcedures.changeKek(options))
 export const rotate = runProcedure(NodeProcedures.rotateDek({ purpose: "raft" }))
 export const retire = runProcedure(NodeProcedures.retireDek({ keyId: KeyId.make(1) }))
+export const grant = runProcedure(NodeProcedures.grantAccess({ name: "acme", role: "admin" }))
+export const revoke = runProcedure(NodeProcedures.revokeAccess("acme"))
 export const save = runProcedure(NodeProcedures.saveSnapshot({ to: "saved" }))
 `,
   "lone-schemas.ts": schemasOf("sealog", Library),

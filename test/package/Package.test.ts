@@ -245,7 +245,7 @@ describe("the npm package", () => {
   it("documents the output of every program in docs/embed, except the program that needs several machines", () => {
     expect(pagePrograms).toHaveLength(page.match(/^```ts/gm)!.length)
     expect(printing).toHaveLength(pagePrograms.length - 1)
-    expect(clients).toHaveLength(4)
+    expect(clients).toHaveLength(5)
   })
 
   it("refuses imports of its internal files", async () => {
@@ -428,12 +428,14 @@ describe("the npm package, installed in another project,", () => {
 
   it.for(clients)(
     "runs a node for a client program from docs/embed, which prints the documented output: $printed.0",
-    async ({ name, printed }, { onTestFinished }) => {
+    async ({ name, printed, text }, { onTestFinished }) => {
+      // A grant needs data keys, and closes the port to its caller.
+      const isGranting = text.includes("grantAccess")
       const data = join(folder, `served-${name}`)
       const flags = ["--data-dir", data, "--name", "n1", "--listen", "127.0.0.1:0"]
       const kekFile = `${data}.kek`
       writeFileSync(kekFile, Buffer.alloc(32, 1), { mode: 0o600 })
-      flags.push("--kek-file", kekFile, "--begin-in-plaintext")
+      flags.push("--kek-file", kekFile, ...(isGranting ? [] : ["--begin-in-plaintext"]))
       const main = join(installed, "dist/main.js")
       const served = spawn(process.execPath, [main, "serve", ...flags, "--log-level", "none"])
       onTestFinished(async () => {
@@ -441,7 +443,9 @@ describe("the npm package, installed in another project,", () => {
         if (served.kill()) await ended
       })
       const [line] = await once(served.stdout, "data")
-      const variables = { SEALOG_ENDPOINT: JSON.parse(line).listen }
+      const variables = {
+        SEALOG_ENDPOINT: isGranting ? join(data, "SOCKET") : JSON.parse(line).listen
+      }
       const options = { cwd: consumer, variables }
       const { stdout } = await ProgramRun.run(process.execPath, [name], options)
       expect(stdout).toBe(`${printed.join("\n")}\n`)

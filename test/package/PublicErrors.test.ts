@@ -23,6 +23,7 @@ type Failure =
   | Public.Member.StartFailure
   | Public.RestoreFailure
   | Public.RestoreKeysFailure
+  | Public.VerifySnapshotFailure
   | Stream.Error<ReturnType<(typeof Public.NodeProcedures)[keyof typeof Public.NodeProcedures]>>
   | FailureOf<Public.Cutover["Service"]>
   | FailureOf<Public.EncryptionAdmin["Service"]>
@@ -36,8 +37,10 @@ type Missing = Exclude<Failure["_tag"], keyof typeof Public>
 type ProcedureFailure =
   | Client.ChangeKekFailure
   | Client.EncryptFailure
+  | Client.GrantAccessFailure
   | Client.ImportFailure
   | Client.ReplaceMemberFailure
+  | Client.RevokeAccessFailure
 type MissingInClient = Exclude<ProcedureFailure["_tag"], keyof typeof Client>
 
 describe("the package", () => {

@@ -25,6 +25,9 @@ const included: Readonly<Record<Role, ReadonlyArray<Role>>> = {
 export const includes = (role: Role, needed: Role): boolean =>
   role === needed || included[role].includes(needed)
 
+/** Whether a prefix can restrict a client with this role. */
+export const usesKeys = (role: Role): boolean => role === "read" || role === "write"
+
 export interface Grant {
   /** The client's name, which matches `namePattern`. */
   readonly name: string

@@ -1,7 +1,9 @@
 /** The errors of access control: a request was denied, or a change to the grants was refused. */
 import * as Schema from "effect/Schema"
 import * as StepAdvice from "../encryption/StepAdvice.ts"
+import * as Limits from "../Limits.ts"
 import * as ReadableError from "../ReadableError.ts"
+import { roles } from "./Access.ts"
 
 interface Denial {
   readonly name?: string
@@ -75,5 +77,38 @@ export class AccessRefused extends ReadableError.WithSchema<AccessRefused>()("Ac
     const result =
       this.reason === "clientsLeft" ? "cannot open access to local users" : "cannot grant access"
     return `${result}: ${sentences[this.reason]}`
+  }
+}
+
+/** An access file must list an address at which a node serves clients, and none is known. Nothing changed. */
+export class NoClientAddress extends ReadableError.Tagged("NoClientAddress") {
+  override get message(): string {
+    return "the nodes' client addresses are not known yet; try again in a moment. An embedded node has such an address only if it is a `Member` on disk, with the option `listen`"
+  }
+}
+
+/** No client can have this name. Nothing changed. */
+export class ClientNameInvalid extends ReadableError.Tagged("ClientNameInvalid") {
+  override get message(): string {
+    return "the name of a client must be a string of 1 to 64 characters of A-Z a-z 0-9 _ . -; nothing was changed"
+  }
+}
+
+const grantProblems = {
+  roleUnknown: `\`role\` must be one of ${roles.join(", ")}`,
+  keysNotNamed:
+    "the roles `read` and `write` need a `prefix` that is not empty; to allow every key, pass `all: true`",
+  keysUseless: "only the roles `read` and `write` take `prefix` or `all`; omit both for this role",
+  prefixAndAll: "pass either `prefix` or `all: true`, not both",
+  prefixInvalid: `\`prefix\` must be a well-formed string of at most ${Limits.keyBytesMax} bytes`
+} as const
+
+/** The options of `grantAccess` do not describe a role and its keys. Nothing changed. */
+export class GrantInvalid extends ReadableError.Tagged("GrantInvalid")<{
+  /** The rule that the options break. */
+  readonly reason: keyof typeof grantProblems
+}> {
+  override get message(): string {
+    return `cannot grant access: ${grantProblems[this.reason]}`
   }
 }

@@ -8,7 +8,7 @@ import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import { DekUnknown } from "../../domain/encryption/Errors.ts"
 import * as SidecarState from "../../domain/encryption/SidecarState.ts"
-import { type AccessOutcome, grantOf } from "../../domain/grants/Access.ts"
+import { type AccessOutcome, grantOf, usesKeys } from "../../domain/grants/Access.ts"
 import { AccessRefused } from "../../domain/grants/Errors.ts"
 import * as UsedClusterKeys from "../../domain/grants/UsedClusterKeys.ts"
 import type { Pin } from "../../domain/Ids.ts"
@@ -61,8 +61,7 @@ const make = Effect.gen(function* () {
     add: Effect.fnUntraced(function* (grant) {
       yield* leadingTerm
       if (cluster.current() === undefined) return yield* new AccessRefused({ reason: "noKeys" })
-      const usesKeys = grant.role === "read" || grant.role === "write"
-      if (grant.prefix.length > 0 && !usesKeys) {
+      if (grant.prefix.length > 0 && !usesKeys(grant.role)) {
         return yield* new AccessRefused({ reason: "prefixUseless" })
       }
       const requiredLevel = grant.role === "backup" ? Level.clusterKeyRenewal : Level.clientGrants

@@ -1,27 +1,21 @@
 /**
  * `sealog access`: manages the clients that may use the cluster, and the role of each client (SPEC §21).
  *
- * A client's private key is generated here, and is stored only in the client's access file. The cluster
- * receives only the fingerprint (pin) of the public key.
  * Proof: `test/e2e/Access.test.ts`, `test/layers/command/Slips.test.ts`.
  */
-import { randomBytes } from "node:crypto"
 import * as Argument from "effect/cli/Argument"
 import * as Command from "effect/cli/Command"
 import * as Flag from "effect/cli/Flag"
 import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
-import * as AccessFile from "../../domain/access/AccessFile.ts"
+import * as Redacted from "effect/Redacted"
 import type { SuccessOf } from "../../domain/api/Operations.ts"
 import * as Endpoint from "../../domain/Endpoint.ts"
 import { type Grant, roles } from "../../domain/grants/Access.ts"
 import type { FileState } from "../../domain/grants/UsedClusterKeys.ts"
 import { namePattern } from "../../domain/Ids.ts"
 import * as Limits from "../../domain/Limits.ts"
-import * as JoinSecret from "../../domain/peer/JoinSecret.ts"
-import * as NodeKey from "../../domain/peer/NodeKey.ts"
-import * as Idempotent from "../client/Idempotent.ts"
-import type * as RpcClientSocket from "../client/RpcClientSocket.ts"
+import * as GrantAccess from "../operations/GrantAccess.ts"
 import * as NewFile from "../operations/NewFile.ts"
 import * as SystemReason from "../operations/SystemReason.ts"
 import * as AccessPem from "./AccessPem.ts"
@@ -41,16 +35,6 @@ class AccessFileFailure extends Data.TaggedError("AccessFileFailure")<{
   }
 }
 
-/**
- * The access file cannot be created yet, because the addresses at which the nodes serve clients are still
- * unknown. An access file must list at least one such address.
- */
-class NoClientAddress extends Data.TaggedError("NoClientAddress") {
-  override get message() {
-    return "the nodes' client addresses are not known yet; try again in a moment"
-  }
-}
-
 const name = Argument.String("NAME").pipe(
   Argument.withDescription("Name of the client"),
   Argument.filter(
@@ -61,32 +45,6 @@ const name = Argument.String("NAME").pipe(
 
 const loopbackHint =
   "; the nodes listen on this machine only. To serve remote clients, restart the nodes with another --listen address"
-
-/** Returns the addresses at which members serve clients, plus the address that this command dialled. */
-const endpointsOf = Effect.fnUntraced(function* (client: RpcClientSocket.Client) {
-  const memberEndpoints = (yield* client.members).flatMap(({ endpoint }) => endpoint ?? [])
-  const currentEndpoint = client.endpoint()
-  const [first, ...others] = [
-    ...new Set([...memberEndpoints, ...(currentEndpoint === undefined ? [] : [currentEndpoint])])
-  ]
-  return first === undefined ? yield* new NoClientAddress() : ([first, ...others] as const)
-})
-
-/** Warns of an empty prefix, and of one that ends inside a name: `tenants/1` also opens `tenants/10/`. */
-const warnOfReach = ({ name, role }: Grant, prefix: string): Effect.Effect<void> => {
-  const warn = (reach: string, cure: string): Effect.Effect<void> =>
-    Output.complain(
-      `warning: ${reach}; if that is too much, run \`sealog access remove ${name}\`, and add the client again with ${cure}`
-    )
-  if (prefix === "")
-    return warn(`--prefix is empty, so ${name} has the role ${role} for all keys`, "a prefix")
-  if (!/[\p{L}\p{M}\p{N}]$/u.test(prefix)) return Effect.void
-  const neighbour = Output.printable(Buffer.from(`${prefix}0/`))
-  return warn(
-    `--prefix does not end in a separator, so ${name} may also use neighbours such as ${neighbour}`,
-    "a prefix that ends in /"
-  )
-}
 
 const add = Command.make(
   "add",
@@ -114,24 +72,22 @@ const add = Command.make(
   },
   Effect.fnUntraced(function* ({ name, out: path, prefix, role, ...options }) {
     const client = yield* Client.connect(options)
-    const endpoints = yield* endpointsOf(client)
-    const { key, text: secret } = JoinSecret.make(randomBytes(NodeKey.seedBytes))
-    const grant: Grant = { name, role, prefix: Buffer.from(prefix ?? ""), pin: NodeKey.pinOf(key) }
+    const endpoints = yield* GrantAccess.endpointsOf(client)
+    const request = { name, role, prefix: prefix ?? "" }
     // Create the file first, so that no access is granted if the file cannot be created.
     yield* NewFile.write(path, (write) =>
-      Effect.gen(function* () {
-        const { fingerprint } = yield* Progress.untilAnswered(
-          Idempotent.ask(client.addAccess(grant))
-        )
-        const content = AccessFile.format({ name, endpoints, fingerprint, secret })
-        yield* write(Buffer.from(content))
-      })
+      Effect.flatMap(
+        Progress.untilAnswered(GrantAccess.run(client, request, endpoints)),
+        (access) => write(Buffer.from(Redacted.value(access)))
+      )
     ).pipe(
       Effect.mapError((cause) =>
         cause._tag === "PlatformError" ? new AccessFileFailure({ path, cause }) : cause
       )
     )
-    if (prefix !== undefined) yield* warnOfReach(grant, prefix)
+    const wording = { option: "--prefix", removal: `run \`sealog access remove ${name}\`` }
+    const warning = prefix === undefined ? undefined : GrantAccess.warningOf(request, wording)
+    if (warning !== undefined) yield* Output.complain(`warning: ${warning}`)
     const isLocal = endpoints.every((endpoint) => Endpoint.isLoopback(Endpoint.parse(endpoint)!))
     yield* Output.answer({
       json: { name, role, out: path, endpoints },

@@ -18,6 +18,7 @@ import * as ChangeKek from "./ChangeKek.ts"
 import * as CheckCluster from "./CheckCluster.ts"
 import * as Compact from "./Compact.ts"
 import * as EncryptEverything from "./EncryptEverything.ts"
+import * as GrantAccess from "./GrantAccess.ts"
 import * as InputFile from "./InputFile.ts"
 import * as KvImport from "./KvImport.ts"
 import type { Procedure } from "./Procedure.ts"
@@ -69,6 +70,30 @@ export const replaceMember = (
   nodeName: NodeName
 ): Procedure<ReplaceMember.Result, ReplaceMember.Event, ReplaceMember.Failure, ClientTransport> =>
   inProgram((client) => ReplaceMember.make(client, nodeName))
+
+/**
+ * Gives a new client access, and returns its access file, like `sealog access add`. The first grant closes
+ * the cluster to every client without an access file, also to this one. So connect through a node's `SOCKET`,
+ * or with an administrator's file.
+ *
+ * If the procedure is interrupted or its outcome is unknown, the client may exist although its file is lost.
+ * Call `revokeAccess`, and grant the name again.
+ *
+ * @example
+ * ```ts
+ * const { access } = yield* runProcedure(grantAccess({ name: "acme", role: "write", prefix: "acme/" }))
+ * ```
+ */
+export const grantAccess = (
+  options: GrantAccess.Options
+): Procedure<GrantAccess.Result, never, GrantAccess.Failure, ClientTransport> =>
+  inProgram((client) => GrantAccess.make(client, options))
+
+/** Ends a client's access at once, also on open connections, like `sealog access remove`. */
+export const revokeAccess = (
+  name: string
+): Procedure<GrantAccess.Revoked, never, GrantAccess.RevokeFailure, ClientTransport> =>
+  inProgram((client) => GrantAccess.revoke(client, name))
 
 /** Scans the state of every member and compares the members, like `sealog check`. Check `isClean`. */
 export const checkCluster: Procedure<ClusterCheck, never, CheckCluster.Failure, ClientTransport> =

@@ -48,7 +48,7 @@ export interface Options {
 }
 
 const switches = ["overwrite", "dryRun", "otherCluster", "allowsUnauthenticated"]
-const only = (...others: ReadonlyArray<string>) => ({ options: {}, others, isStrict: true })
+const { only, switchOf } = OptionArguments
 
 /**
  * Puts missing keys from a snapshot back into a running store, like `sealog kv restore`. It works on the
@@ -91,13 +91,6 @@ export const restoreKeys = (
   )
 
 type Fields = Readonly<Record<string, unknown>>
-
-function switchOf(fields: Fields, name: string): boolean {
-  const value = fields[name] ?? false
-  if (typeof value === "boolean") return value
-  const type = OptionArguments.typeOf(value)
-  throw OptionArguments.refusal(`\`${name}\` must be true or false, not ${type}`)
-}
 
 function selectionOf(keys: Options["keys"]): KvRestore.Selection {
   const rules = only("key", "prefix", "from", "until", "all")

@@ -1,6 +1,6 @@
 /**
- * Verifies a snapshot file by unwrapping every data key and decrypting every sealed value (SPEC §16). Proof:
- * `test/e2e/Snapshot.test.ts`.
+ * Verifies a snapshot file by unwrapping every data key and decrypting every sealed value (SPEC §16).
+ * Proof: `test/layers/operations/SnapshotVerify.test.ts`, `test/e2e/Snapshot.test.ts`.
  */
 
 import * as Effect from "effect/Effect"
@@ -15,9 +15,13 @@ import * as RowCheck from "../../domain/integrity/RowCheck.ts"
 import * as Value from "../../domain/kv/Value.ts"
 import * as ReadableError from "../../domain/ReadableError.ts"
 import * as CopyCheck from "../../domain/snapshot/CopyCheck.ts"
+import type { Head } from "../../domain/snapshot/SnapshotFile.ts"
 import { SnapshotState } from "../../domain/snapshot/SnapshotState.ts"
 import type { TableRow } from "../../domain/snapshot/SnapshotStream.ts"
 import { KekProvider } from "../../services/encryption/KekProvider.ts"
+import * as OptionArguments from "../decorators/OptionArguments.ts"
+import * as InputFile from "./InputFile.ts"
+import * as Procedure from "./Procedure.ts"
 import * as SnapshotReading from "./SnapshotReading.ts"
 
 const groupId = 0 as GroupId
@@ -32,13 +36,73 @@ export class SnapshotValuesUnreadable extends ReadableError.Tagged("SnapshotValu
   }
 }
 
+/** The snapshot that {@link verifySnapshot} checks. */
+export interface Options {
+  /** A snapshot file, or a stream of its bytes such as `ClusterOperations.snapshotSave`. */
+  readonly from: InputFile.Source
+  /** Accepts a snapshot whose origin cannot be verified. Default: false. */
+  readonly allowsUnauthenticated?: boolean | undefined
+  /** The fingerprint of the cluster that must have signed the snapshot: 32 to 64 hex digits. */
+  readonly fingerprint?: string | undefined
+}
+
+/** The result of {@link verifySnapshot}. */
+export interface Verified {
+  /** The metadata of the snapshot file, such as its revision and the time when it was saved. */
+  readonly head: Head
+  /** Whether a KEK or the fingerprint proved which cluster saved the file. */
+  readonly isAuthenticated: boolean
+  /** The number of keys. All of them are readable. */
+  readonly keyCount: number
+  /** The number of keys with an encrypted value. */
+  readonly sealedCount: number
+  /** The number of data keys. The KEK decrypts all of them. */
+  readonly dekCount: number
+}
+
+/** The errors of {@link verifySnapshot}. */
+export type Failure = Effect.Error<ReturnType<typeof check>>
+
+/**
+ * Checks that everything in a snapshot can be decrypted, and counts its keys, like `sealog snapshot verify`.
+ * It needs no cluster. Provide the KEK from the source that a restore would use.
+ *
+ * @example
+ * ```ts
+ * const { keyCount } = yield* runProcedure(verifySnapshot({ from: "monday.snapshot" }))
+ * ```
+ */
+export const verifySnapshot = (
+  options: Options
+): Procedure.Procedure<Verified, InputFile.Read, Failure, KekProvider> =>
+  Procedure.make(
+    Effect.fnUntraced(function* (report: Procedure.Report<InputFile.Read>) {
+      // A misspelled `fingerprint` must not skip its check.
+      const rules = OptionArguments.only("from", "fingerprint", "allowsUnauthenticated")
+      const { fingerprint, from, ...rest } = OptionArguments.of("verifySnapshot", options, rules)
+      const allowsUnauthenticated = OptionArguments.switchOf(rest, "allowsUnauthenticated")
+      const input = InputFile.reporting(yield* SnapshotReading.openSource(from), report)
+      return yield* check(input, { allowsUnauthenticated, fingerprint })
+    })
+  )
+
+/** Verifies the input of a command, and returns the fields of the command's JSON. */
 export const verify = Effect.fnUntraced(function* (
   path: string,
   authentication: SnapshotReading.Authentication
 ) {
+  const input = yield* SnapshotReading.opened(path)
+  const { dekCount, isAuthenticated, keyCount, sealedCount } = yield* check(input, authentication)
+  return { keyCount, sealedCount, dekCount, authenticated: isAuthenticated }
+})
+
+const check = Effect.fnUntraced(function* (
+  input: InputFile.Input,
+  authentication: SnapshotReading.Authentication
+) {
   const state = new SnapshotState()
   const counts = { keyCount: 0, sealedCount: 0, unreadable: 0 }
-  const loadReading = yield* Effect.cached(readingOf(path, state))
+  const loadReading = yield* Effect.cached(readingOf(input.name, state))
   const checkRow = (row: TableRow, reading: Reading) => {
     if (!RowCheck.isSound(row.table, row, reading)) counts.unreadable += 1
     if (row.table !== "kv") return
@@ -47,12 +111,12 @@ export const verify = Effect.fnUntraced(function* (
     const isSealed = Result.isSuccess(value) && value.success.isSealed
     if (isSealed) counts.sealedCount += 1
   }
-  let authenticated = false
-  yield* SnapshotReading.read(yield* SnapshotReading.opened(path), {
+  let origin: Pick<Verified, "head" | "isAuthenticated"> | undefined
+  yield* SnapshotReading.read(input, {
     authentication,
-    begin: (_, isAuthenticated) =>
+    begin: (head, isAuthenticated) =>
       Effect.sync(() => {
-        authenticated = isAuthenticated
+        origin = { head, isAuthenticated }
       }),
     rows: (rows) =>
       Effect.gen(function* () {
@@ -68,8 +132,9 @@ export const verify = Effect.fnUntraced(function* (
   if (unreadable > 0) {
     return yield* new SnapshotValuesUnreadable({ unreadable, keyCount: totals.keyCount })
   }
-  return { ...totals, dekCount, authenticated }
-})
+  invariant(origin !== undefined, "a complete snapshot has a header")
+  return { ...origin, ...totals, dekCount }
+}, SnapshotReading.withOneKekLoad)
 
 /** Returns what is needed to verify the rows of this snapshot. */
 export const readingOf = Effect.fnUntraced(function* (path: string, snapshot: SnapshotState) {

@@ -18,7 +18,7 @@ import {
 import * as NodeFront from "../../../src/layers/front/NodeFront.ts"
 import * as KvExport from "../../../src/layers/operations/KvExport.ts"
 import * as Recovery from "../../../src/layers/operations/Recovery.ts"
-import * as SnapshotVerify from "../../../src/layers/operations/SnapshotVerify.ts"
+import { verifySnapshot } from "../../../src/layers/operations/SnapshotVerify.ts"
 import { LevelLimit } from "../../../src/services/administration/LevelLimit.ts"
 import { Leases } from "../../../src/services/requests/Leases.ts"
 import { run } from "../../support/CommandInProcess.ts"
@@ -184,7 +184,9 @@ describe.each([11, 12])("at format level %i", (level) => {
           })
         )
         const options = { from, directory, nodeName, allowsUnauthenticated: true }
-        expect(yield* Effect.flip(SnapshotVerify.verify(from, options))).toMatchObject({
+        const verify = runProcedure(verifySnapshot({ from, allowsUnauthenticated: true }))
+        expect(yield* Effect.flip(verify)).toMatchObject({
+          _tag: "SnapshotValuesUnreadable",
           unreadable: 2
         })
         expect(yield* Effect.flip(runProcedure(restoreSnapshot(options)))).toMatchObject({

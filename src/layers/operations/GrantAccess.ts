@@ -1,0 +1,157 @@
+/**
+ * Grants a client access and builds its access file, for `sealog access add` and for programs (SPEC §21).
+ *
+ * The client's private key is generated here, and is stored only in the access file. The cluster receives
+ * only the fingerprint (pin) of the public key.
+ * Proof: `test/layers/operations/GrantAccess.test.ts`, `test/e2e/Access.test.ts`.
+ */
+import { randomBytes } from "node:crypto"
+import * as Effect from "effect/Effect"
+import * as Redacted from "effect/Redacted"
+import * as AccessFile from "../../domain/access/AccessFile.ts"
+import { type Grant, roles, usesKeys } from "../../domain/grants/Access.ts"
+import { ClientNameInvalid, GrantInvalid, NoClientAddress } from "../../domain/grants/Errors.ts"
+import { namePattern } from "../../domain/Ids.ts"
+import * as Limits from "../../domain/Limits.ts"
+import * as PrintableText from "../../domain/PrintableText.ts"
+import * as JoinSecret from "../../domain/peer/JoinSecret.ts"
+import * as NodeKey from "../../domain/peer/NodeKey.ts"
+import * as OptionArguments from "../decorators/OptionArguments.ts"
+import * as Procedure from "./Procedure.ts"
+import { type Client, untilKnown } from "./ProcedureClient.ts"
+
+/** The new client of `grantAccess`. The roles `read` and `write` need either `prefix` or `all`. */
+export interface Options {
+  /** The client's name: 1 to 64 characters of `A-Z a-z 0-9 _ . -`. */
+  readonly name: string
+  /** `write` includes `read`, and `admin` allows everything. Every role can fetch metrics. */
+  readonly role: "metrics" | "read" | "write" | "admin" | "backup"
+  /** Restricts the client to these keys. End it with a separator: `tenants/1` also opens `tenants/10/`. */
+  readonly prefix?: string | undefined
+  /** Lets a client with the role `read` or `write` use every key. Default: false. */
+  readonly all?: boolean | undefined
+}
+
+/** The result of `grantAccess`. */
+export interface Result {
+  /** The only copy of the access file. `SealogClient.layer` takes it as `access`. */
+  readonly access: Redacted.Redacted<string>
+  /** The addresses that the file lists. A member can be missing if the node is not connected to it yet. */
+  readonly endpoints: ReadonlyArray<string>
+}
+
+/** The errors of `grantAccess`. If the outcome is unknown, revoke the name before you grant it again. */
+export type Failure = Effect.Error<ReturnType<typeof fromProgram>>
+
+/** The result of `revokeAccess`. */
+export interface Revoked {
+  /** True if no client had the name. A retry after a lost answer also finds no client. */
+  readonly wasAlready: boolean
+  /** The number of clients that still have access. */
+  readonly clientCount: number
+  /** The number of the client's leases. They end within a minute. */
+  readonly leaseCount: number
+  /** The number of keys that are deleted with those leases. */
+  readonly leasedKeyCount: number
+}
+
+/** The errors of `revokeAccess`. It is safe to run the procedure again. */
+export type RevokeFailure = ClientNameInvalid | Effect.Error<ReturnType<Client["removeAccess"]>>
+
+type Endpoints = AccessFile.Content["endpoints"]
+
+/** A grant without its pin. An empty prefix allows all keys. */
+type Request = Pick<Grant, "name" | "role"> & { readonly prefix: string }
+
+/** Returns the addresses at which members serve clients, plus the address that `client` dialled. */
+export const endpointsOf = Effect.fnUntraced(function* (client: Client) {
+  const members = yield* client.members
+  const known = [...members.map(({ endpoint }) => endpoint), client.endpoint()]
+  const [first, ...others] = new Set(known.filter((endpoint) => endpoint !== undefined))
+  return first === undefined ? yield* new NoClientAddress() : ([first, ...others] as Endpoints)
+})
+
+/** Returns the access file. Every attempt sends the same key, so a retry after a lost answer succeeds. */
+export const run = Effect.fnUntraced(function* (
+  client: Client,
+  { name, prefix, role }: Request,
+  endpoints: Endpoints
+) {
+  const { key, text: secret } = JoinSecret.make(randomBytes(NodeKey.seedBytes))
+  const grant: Grant = { name, role, prefix: Buffer.from(prefix), pin: NodeKey.pinOf(key) }
+  const { fingerprint } = yield* untilKnown(client, client.addAccess(grant))
+  return Redacted.make(AccessFile.format({ name, endpoints, fingerprint, secret }))
+})
+
+/** How the command or a program spells the option and the removal of a client. */
+interface Wording {
+  readonly option: string
+  readonly removal: string
+}
+
+/** Warns of an empty prefix, and of one that ends inside a name: `tenants/1` also opens `tenants/10/`. */
+export function warningOf(
+  { name, prefix, role }: Request,
+  { option, removal }: Wording
+): string | undefined {
+  const warning = (reach: string, cure: string): string =>
+    `${option} ${reach}; if that is too much, ${removal}, and add the client again with ${cure}`
+  if (prefix === "")
+    return warning(`is empty, so ${name} has the role ${role} for all keys`, "a prefix")
+  if (!/[\p{L}\p{M}\p{N}]$/u.test(prefix)) return undefined
+  const neighbour = PrintableText.quotedIfNeeded(`${prefix}0/`)
+  return warning(
+    `does not end in a separator, so ${name} may also use neighbours such as ${neighbour}`,
+    "a prefix that ends in /"
+  )
+}
+
+const isName = (name: unknown): boolean => typeof name === "string" && namePattern.test(name)
+
+/** An empty or missing prefix usually comes from an unset variable, so it never opens all keys. */
+function problemOf({ all, prefix, role }: Options): GrantInvalid["reason"] | undefined {
+  if (!roles.includes(role)) return "roleUnknown"
+  if (!usesKeys(role)) return prefix !== undefined || all ? "keysUseless" : undefined
+  if (!prefix) return all ? undefined : "keysNotNamed"
+  if (all) return "prefixAndAll"
+  const isValid =
+    typeof prefix === "string" &&
+    prefix.isWellFormed() &&
+    Buffer.byteLength(prefix) <= Limits.keyBytesMax
+  return isValid ? undefined : "prefixInvalid"
+}
+
+const fromProgram = Effect.fnUntraced(function* (client: Client, options: Options) {
+  // An ignored option, such as a lifetime, would grant more than the caller meant.
+  const rules = OptionArguments.only("name", "role", "prefix", "all")
+  const { name, prefix, role, ...rest } = OptionArguments.of("grantAccess", options, rules)
+  const reason = problemOf({ name, role, prefix, all: OptionArguments.switchOf(rest, "all") })
+  if (!isName(name)) return yield* new ClientNameInvalid()
+  if (reason !== undefined) return yield* new GrantInvalid({ reason })
+  const request = { name, role, prefix: prefix || "" }
+  const endpoints = yield* endpointsOf(client)
+  const access = yield* run(client, request, endpoints)
+  const wording = { option: "`prefix` of grantAccess", removal: `call revokeAccess("${name}")` }
+  const warning = prefix && warningOf(request, wording)
+  if (warning) yield* Effect.logWarning(warning)
+  return { access, endpoints }
+})
+
+export const make = (
+  client: Client,
+  options: Options
+): Procedure.Procedure<Result, never, Failure> =>
+  Procedure.make<Result, never, Failure, never>(() => fromProgram(client, options))
+
+export const revoke = (
+  client: Client,
+  name: string
+): Procedure.Procedure<Revoked, never, RevokeFailure> =>
+  Procedure.make<Revoked, never, RevokeFailure, never>(
+    Effect.fnUntraced(function* () {
+      if (!isName(name)) return yield* new ClientNameInvalid()
+      const removal = yield* untilKnown(client, client.removeAccess(name))
+      const { clientCount, leaseCount = 0, leasedKeyCount = 0, wasAlready } = removal
+      return { wasAlready, clientCount, leaseCount, leasedKeyCount }
+    })
+  )
