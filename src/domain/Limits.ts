@@ -46,6 +46,11 @@ export const lmdbKeyBytesMax = 1978
 export const wrappedDekBytesMax = kibibyte
 /** The maximum number of data keys that a cluster holds. Retired keys do not count. */
 export const dataKeysMax = 1024
+/**
+ * Rotation by age stops at this number of data keys. The rest is for the rotations that a cluster cannot do
+ * without: 64 raft keys last for eight years of one start a minute (SPEC §6).
+ */
+export const agedKeysMax: number = dataKeysMax - 64
 export const nodeNameBytesMax = 64
 /**
  * The highest id of a writer, which is a node that encrypts log entries. Ids start at 1 and are never reused.

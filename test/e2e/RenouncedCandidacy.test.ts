@@ -40,7 +40,8 @@ it.live(
       const reason = "LocalEpochExhausted"
       assert.deepInclude(renounced, { role: "Follower", candidacyRenounced: reason } as const)
       const text = yield* sealog("status", "--endpoint", node.address)
-      assert.match(text.stdout, /\ncandidacy: +renounced \(LocalEpochExhausted\)/)
+      assert.match(text.stdout, /\ncandidacy: +renounced \(LocalEpochExhausted\).*`sealog recover`/)
+      assert.notInclude(text.stdout, "rotate")
       const answer = json(yield* sealog("status", "--endpoint", node.address, "--json"))
       assert.deepInclude(answer, { candidacyRenounced: reason })
       const { stderr } = yield* stop(node, "SIGTERM")

@@ -10,8 +10,7 @@ import * as Schema from "effect/Schema"
 
 /**
  * Why a node cannot register, and therefore must not lead:
- * - `LocalEpochExhausted`: the restart counter (epoch) for the active raft DEK is at its maximum. Rotate the
- *   DEK to fix this.
+ * - `LocalEpochExhausted`: the restart counter (epoch) for the active raft DEK is at its maximum.
  * - `LocalEpochRollback`: another run of the node used this epoch, so the disk is an old copy or a clone.
  * - `WriterIdsExhausted`: the cluster has assigned all writer ids.
  */
@@ -22,8 +21,24 @@ export const RenouncedReason = Schema.Literals([
 ])
 export type RenouncedReason = typeof RenouncedReason.Type
 
-/** What an operator should do about each reason. `sealog status` and the web page show this advice. */
-export const remedies: Readonly<Record<RenouncedReason, string>> = {
+interface Member {
+  readonly id: number
+  readonly role: string
+}
+
+/** What an operator should do about the reason. `sealog status` and the web page show this advice. */
+export function remedyOf(
+  reason: RenouncedReason,
+  { memberId, members }: { readonly memberId: number; readonly members: ReadonlyArray<Member> }
+): string {
+  // Only a leader can rotate the key, so a rotation needs another voter.
+  const hasOtherVoter = members.some((other) => other.role === "voter" && other.id !== memberId)
+  return reason === "LocalEpochExhausted" && !hasOtherVoter
+    ? "stop the node, and create a new cluster from its directory with `sealog recover`"
+    : remedies[reason]
+}
+
+const remedies: Readonly<Record<RenouncedReason, string>> = {
   LocalEpochExhausted: "rotate the raft key",
   LocalEpochRollback: "replace the node, because its disk is an old copy or a clone",
   WriterIdsExhausted: "export the data into a new cluster, because every writer id is taken"

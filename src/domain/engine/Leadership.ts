@@ -4,7 +4,8 @@
  *
  * A leader accepts proposals only after it has applied its noop, the empty entry that starts its term. By
  * then the leader has applied all earlier entries, including any cutover marker, and so knows whether to
- * encrypt. Each new term needs a new noop.
+ * encrypt. Each new term needs a new noop. A leader whose epochs are running out first rotates the raft DEK,
+ * because its user may stop the node after the first answer.
  * Proof: `test/domain/engine/Leadership.test.ts`.
  */
 import type { KeyId, MemberId, Term } from "../Ids.ts"
@@ -28,6 +29,8 @@ export class Leadership {
   private registering: KeyId | undefined = undefined
   /** The DEK that this leader has already begun to rotate automatically in the current term. */
   private rotating: KeyId | undefined = undefined
+  /** Whether a rotation of the raft DEK must end before this leader is ready. */
+  private awaitsRotation = false
   /** The number of clock ticks since this node last knew a leader. */
   private ticks = 0
   private readonly watchers = new Set<() => void>()
@@ -45,8 +48,12 @@ export class Leadership {
     return this.standing.isLeader
   }
 
-  /** Whether this node is the leader and has applied the noop entry of its term. */
+  /** Whether this node is the leader and accepts proposals and reads. */
   get isReady(): boolean {
+    return this.hasAppliedNoop && !this.awaitsRotation
+  }
+
+  private get hasAppliedNoop(): boolean {
     return this.standing.isLeader && this.noopTerm === this.standing.term
   }
 
@@ -99,8 +106,9 @@ export class Leadership {
   }
 
   /** Call this when the noop entry of `term` has been applied. */
-  noopApplied(term: Term): void {
+  noopApplied(term: Term, { mustRotate = false } = {}): void {
     this.noopTerm = term
+    this.awaitsRotation = mustRotate
     if (this.isReady) this.notify()
   }
 
@@ -109,7 +117,7 @@ export class Leadership {
    * with this DEK. Returns true only once per term and DEK.
    */
   startsRegistration(keyId: KeyId): boolean {
-    if (!this.isReady || this.registering === keyId) return false
+    if (!this.hasAppliedNoop || this.registering === keyId) return false
     this.registering = keyId
     return true
   }
@@ -121,7 +129,7 @@ export class Leadership {
 
   /** Whether to start an automatic rotation of this DEK now. Returns true only once per term and DEK. */
   startsRotation(keyId: KeyId): boolean {
-    if (!this.isReady || this.rotating === keyId) return false
+    if (!this.hasAppliedNoop || this.rotating === keyId) return false
     this.rotating = keyId
     return true
   }
@@ -129,5 +137,12 @@ export class Leadership {
   /** Call this if the rotation was not appended. `startsRotation` then allows another attempt. */
   rotationRefused(): void {
     this.rotating = undefined
+  }
+
+  /** Call this when the rotation of `term` is applied, has failed, or must wait for a cutover. */
+  rotationEnded(term: Term): void {
+    if (!this.awaitsRotation || term !== this.noopTerm) return
+    this.awaitsRotation = false
+    if (this.isReady) this.notify()
   }
 }

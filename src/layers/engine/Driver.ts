@@ -162,7 +162,9 @@ export class Driver {
   /** Answers an applied entry's proposer without waiting to flush the state: the log entry is durable. */
   answer(entry: Entry, outcome: AppliedOutcome): void {
     this.guard.applied(entry.index, { isCutOver: this.isCutOver() })
-    if (entry.kind === "noop") this.leadership.noopApplied(entry.term)
+    if (entry.kind === "noop") {
+      this.leadership.noopApplied(entry.term, { mustRotate: this.writer.isEpochWorn })
+    }
     if (outcome._tag === "Registration") this.writer.registrationApplied(entry, outcome.outcome)
     this.members.applied(entry, outcome)
     const id = entry.kind === "normal" ? ProposalEnvelope.proposalIdOf(entry.data) : undefined
@@ -205,19 +207,21 @@ export class Driver {
     const { applier, barrier } = this.parts
     if (!this.writer.isKeyWorn() || !this.writer.isRegistered) return undefined
     const isInCutover = barrier.state().isClosed || this.guard.markerCounts !== this.isCutOver()
-    if (isInCutover) return undefined
     const keyId = applier.sidecar.active.raft
-    return this.leadership.startsRotation(keyId) ? keyId : undefined
+    if (!isInCutover) return this.leadership.startsRotation(keyId) ? keyId : undefined
+    this.leadership.rotationEnded(this.leadership.term)
+    return undefined
   }
 
-  /** Proposes a rotation of the raft DEK. No caller waits for the result. */
+  /** Proposes the rotation that `keyToRotate` has asked for in this round, even if the intake is shut. */
   rotate(body: Uint8Array): void {
     const { term } = this.leadership
     let isAnswered = false
     const resume = () => {
       isAnswered = true
     }
-    this.propose({ body, term, toBeSealed: this.isCutOver(), onEvent: () => {} }, resume)
+    const onEvent = () => this.leadership.rotationEnded(term)
+    this.appendProposal({ body, term, toBeSealed: this.isCutOver(), onEvent }, resume)
     // A rejection calls `resume` at once. An accepted proposal calls it later, when the entry is on disk.
     if (isAnswered) this.leadership.rotationRefused()
   }
@@ -269,6 +273,10 @@ export class Driver {
   private propose(proposal: Proposal, resume: AppendResume): void {
     const rejection = this.rejectionOf(proposal)
     if (rejection !== undefined) return resume(Effect.fail(rejection))
+    this.appendProposal(proposal, resume)
+  }
+
+  private appendProposal(proposal: Proposal, resume: AppendResume): void {
     const proposalId = this.nextProposalId
     this.nextProposalId = BigInt.asUintN(64, proposalId + 1n)
     const { body, onEvent, term, toBeSealed } = proposal

@@ -22,6 +22,7 @@ import { invariant } from "../../domain/Invariant.ts"
 import * as Limits from "../../domain/Limits.ts"
 import * as ProposalEnvelope from "../../domain/log/ProposalEnvelope.ts"
 import type { Entry } from "../../domain/raft/Entry.ts"
+import * as Membership from "../../domain/raft/Membership.ts"
 import type * as Position from "../../domain/raft/Position.ts"
 import type { Raft } from "../../domain/raft/Raft.ts"
 import type { Boot } from "../../services/admission/Boot.ts"
@@ -74,6 +75,12 @@ export class EntrySealer {
   /** Whether this node has registered, since it started, to seal entries with the active raft DEK. */
   get isRegistered(): boolean {
     return this.registeredEpoch() !== undefined
+  }
+
+  /** Whether this node's own epoch for the active raft DEK is past the mark for a rotation. */
+  get isEpochWorn(): boolean {
+    const { applier, opening } = this.parts
+    return opening.newestEpoch(applier.sidecar.active.raft).epoch > Limits.epochRotationMark
   }
 
   /** Returns the active raft DEK if this leader needs to start a registration for that DEK. */
@@ -136,6 +143,7 @@ export class EntrySealer {
     if (keyId === this.judged.keyId) return
     const { epoch } = opening.newestEpoch(keyId)
     const isExhausted = epoch >= Limits.localEpochMax && opening.currentEpoch(keyId) === undefined
+    if (isExhausted && this.mustReplayAlone()) return
     const { renounced: before } = this
     this.judged = { keyId, isExhausted }
     if (this.renounced === before) return
@@ -162,6 +170,12 @@ export class EntrySealer {
     if (localEpoch === undefined) return
     const keyId = this.parts.applier.sidecar.active.raft
     this.parts.telemetry.report({ _tag: "Registered", keyId, localEpoch })
+  }
+
+  /** A sole voter must lead to apply the rest of its log, which may hold the rotation of the active DEK. */
+  private mustReplayAlone(): boolean {
+    const { id, lastIndex, membership } = this.parts.raft.status()
+    return Membership.isAlone(membership, id) && this.parts.applier.position.index < lastIndex
   }
 
   private renounce(reason: RenouncedReason): void {

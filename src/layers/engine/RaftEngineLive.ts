@@ -120,6 +120,7 @@ const make = Effect.gen(function* () {
   replay.progressed()
   const sendSnapshot = yield* Snapshots.makeSend(offer, holdFor)
   const appliedBeyond = yield* startLoop({ ...parts, raft, sendSnapshot }, onExit)
+  yield* rotateBeforeStop(driver, failure)
 
   return RaftEngine.of({
     intake: () => driver.intake(),
@@ -198,6 +199,33 @@ const startLoop = Effect.fnUntraced(function* (
     )
   }
   return appliedBeyond
+})
+
+/**
+ * Lets a leader whose epochs are running out finish its rotation before the loop stops, for a limited time.
+ * A start that fails, for example on a taken port, uses an epoch too (SPEC §6).
+ * Proof: `test/layers/encryption/BriefLeaders.test.ts`.
+ */
+const rotateBeforeStop = Effect.fnUntraced(function* (
+  driver: Driver,
+  failure: Deferred.Deferred<never, EngineFailure>
+) {
+  const { proposalTimeoutMillis } = yield* NodeConfig
+  const { leadership, writer } = driver
+  const isRotating = () => leadership.isLeader && !leadership.isReady && writer.isEpochWorn
+  const nextChange = Effect.callback<void>((resume) => {
+    if (!isRotating()) return resume(Effect.void)
+    const unsubscribe = leadership.watch(() => {
+      unsubscribe()
+      resume(Effect.yieldNow)
+    })
+    return Effect.sync(unsubscribe)
+  })
+  const rotated = Effect.repeat(nextChange, { while: isRotating }).pipe(
+    Effect.raceFirst(Effect.exit(Deferred.await(failure))),
+    Effect.timeoutOption(proposalTimeoutMillis)
+  )
+  yield* Effect.addFinalizer(() => (isRotating() ? rotated : Effect.void))
 })
 
 /**

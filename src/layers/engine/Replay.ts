@@ -4,8 +4,8 @@
  *
  * In a cluster with several voters, a member has caught up when it has applied all entries up to its stored
  * commit index. The member does not wait for later entries, because only a leader can say whether they are
- * committed. A sole voter has caught up when it is the leader and has applied its whole log. The signal is
- * also given if the engine stops first.
+ * committed. A sole voter has caught up when it is a ready leader and has applied its whole log. The signal
+ * is also given if the engine stops first.
  * Proof: `test/layers/node/NodeStatus.test.ts`.
  */
 import type * as Effect from "effect/Effect"

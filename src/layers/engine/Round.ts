@@ -15,6 +15,7 @@ import * as Effect from "effect/Effect"
 import * as Queue from "effect/Queue"
 import { EncryptionApplyFailed } from "../../domain/encryption/Errors.ts"
 import * as RequiredKey from "../../domain/encryption/RequiredKey.ts"
+import * as Rotation from "../../domain/encryption/Rotation.ts"
 import * as SidecarState from "../../domain/encryption/SidecarState.ts"
 import type { KeyId, LogIndex } from "../../domain/Ids.ts"
 import * as Mark from "../../domain/integrity/Mark.ts"
@@ -77,7 +78,7 @@ export const makeRound = Effect.fnUntraced(function* (machinery: Machinery) {
   }
   const install = yield* makeInstall(driver)
   const mark = yield* DamageMark
-  const rotate = yield* makeRotate(driver)
+  const rotate = yield* makeRotate(machinery)
   const write = yield* makeWrite(machinery)
 
   let hardState = yield* attempt(store.hardState)
@@ -240,16 +241,26 @@ const makeApply = Effect.fnUntraced(function* (driver: Driver, turn: TimeSlice.T
  * rotation at the end of a round, and only once for each DEK in a term.
  *
  * The command includes the id of the old DEK, so if two rotations race, only the first takes effect. A
- * failure to generate a DEK is logged and does not stop the node.
+ * failure to generate a DEK, or a lack of room for it, is logged, and the node serves with the old DEK.
  * Proof: `test/layers/encryption/DekRotationByItself.test.ts`.
  */
-const makeRotate = Effect.fnUntraced(function* (driver: Driver) {
+const makeRotate = Effect.fnUntraced(function* ({ driver, replay }: Machinery) {
+  const applier = yield* Applier
   const drawKey = yield* DekRotation.makeDrawn
   const { report } = yield* Telemetry
+  const drawSuccessor = Effect.fnUntraced(function* (replaces: KeyId) {
+    const request = { purpose: "raft", replaces } as const
+    const decision = Rotation.decide({ sidecar: applier.sidecar, isBarrierClosed: false }, request)
+    return yield* decision._tag === "Refused" ? Effect.fail(decision.refusal) : drawKey(request)
+  })
   return (keyId: KeyId) =>
-    Effect.matchEffect(drawKey({ purpose: "raft", replaces: keyId }), {
+    Effect.matchEffect(drawSuccessor(keyId), {
       onSuccess: ({ body }) => attempt(() => driver.rotate(body)),
       onFailure: ({ message: reason }) =>
-        Effect.sync(() => report({ _tag: "DekNotRotated", keyId, reason }))
+        Effect.sync(() => {
+          report({ _tag: "DekNotRotated", keyId, reason })
+          driver.leadership.rotationEnded(driver.leadership.term)
+          replay.progressed()
+        })
     })
 })
