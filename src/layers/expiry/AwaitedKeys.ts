@@ -63,14 +63,7 @@ export const make = Effect.fnUntraced(function* (
     }
     const dueMillis = clock.agreedMillis()
     if (dueMillis === undefined || engine.intake()._tag === "Shut") return
-    const expire = Effect.suspend(() => deadlines.expire(deadlines.dueAmong(keys, dueMillis)))
-    // A new leader of an encrypted log registers first. Wait for that event, because the caller's pause
-    // before its next attempt never ends under a test clock.
-    yield* Effect.catchTag(expire, "LeaderNotReady", (failure) =>
-      failure.awaits === "registration"
-        ? Effect.andThen(engine.sealingReady, expire)
-        : Effect.fail(failure)
-    )
+    yield* deadlines.expire(deadlines.dueAmong(keys, dueMillis))
   })
   const next = Effect.gen(function* () {
     yield* hasKeys.await

@@ -11,6 +11,7 @@ import * as StateDamage from "../../domain/integrity/StateDamage.ts"
 import * as Limits from "../../domain/Limits.ts"
 import * as Level from "../../domain/level/Level.ts"
 import { AppliedState } from "../../services/engine/AppliedState.ts"
+import { RaftEngine } from "../../services/engine/RaftEngine.ts"
 import { DamageMark } from "../../services/integrity/DamageMark.ts"
 import { NodeConfig } from "../../services/node/NodeConfig.ts"
 import { Coordinator, type ProposeFailure } from "../../services/requests/Coordinator.ts"
@@ -44,6 +45,7 @@ export interface Deadlines {
 export const make = Effect.gen(function* () {
   const applied = yield* AppliedState
   const coordinator = yield* Coordinator
+  const engine = yield* RaftEngine
   const mark = yield* DamageMark
   const store = yield* StateStore
   const { expiryKeysMax = Limits.expiryKeysMax } = yield* NodeConfig
@@ -71,10 +73,17 @@ export const make = Effect.gen(function* () {
     Result.getOrUndefined(Result.try(() => applied.lifetimeOf(key)))?.expiresAt ?? never
   const isListed = (deadline: DeadlineIndex.Deadline): boolean =>
     unlessDamaged(() => store.reader.get("leases", DeadlineIndex.rowOf(deadline).key)) !== undefined
-  const propose = (part: List) =>
-    Effect.map(pace.run(part.length, coordinator.expire(part)), (count) => {
-      counters.expiredKeys += count
-    })
+  const propose = Effect.fnUntraced(function* (part: List) {
+    const expire = Effect.suspend(() => pace.run(part.length, coordinator.expire(part)))
+    // A new leader of an encrypted log registers first. Wait for that event, because the node may be closed
+    // before the next attempt. Under a test clock, that attempt never comes.
+    const count = yield* Effect.catchTag(expire, "LeaderNotReady", (failure) =>
+      failure.awaits === "registration"
+        ? Effect.andThen(engine.sealingReady, expire)
+        : Effect.fail(failure)
+    )
+    counters.expiredKeys += count
+  })
   const deadlines: Deadlines = {
     keysMax,
     list,

@@ -91,6 +91,14 @@ export const start = Effect.fnUntraced(function* (
     const idle = idleMillis > 0 ? Effect.timeoutOption(nextEntry, idleMillis) : Effect.void
     yield* unlessAwaited(Effect.delay(Effect.asVoid(idle), pauseMillis))
   })
+  // A node may be closed within the first pause, at every start.
+  const wakeIfLeading = () => {
+    if (engine.intake()._tag === "Open") isAwaited.openUnsafe()
+  }
+  yield* Effect.acquireRelease(
+    Effect.sync(() => engine.watchLeadership(wakeIfLeading)),
+    (unsubscribe) => Effect.sync(unsubscribe)
+  )
   yield* Periodic.fork(
     "key expiry",
     deadlines.keysMax === 0 ? report("off") : Effect.forever(round)
