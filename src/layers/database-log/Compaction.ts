@@ -11,7 +11,7 @@ import * as Compaction from "../../domain/log/Compaction.ts"
 import { SharedLead } from "../../services/database-log/SharedLead.ts"
 import { LogCompaction } from "../../services/engine/LogCompaction.ts"
 import { RaftEngine } from "../../services/engine/RaftEngine.ts"
-import type { NodeSettingsInput } from "../../services/node/NodeConfig.ts"
+import { NodeConfig, type NodeSettingsInput } from "../../services/node/NodeConfig.ts"
 import { RaftLogStore } from "../../services/storage/RaftLogStore.ts"
 import { StateStore } from "../../services/storage/StateStore.ts"
 import * as LogCompactionLive from "../engine/LogCompactionLive.ts"
@@ -67,10 +67,16 @@ export const layer = (options: Options) =>
  * the log soon after they open it would interrupt every compaction.
  */
 export const catchUp = Effect.fnUntraced(function* (options: Options) {
-  const { bytes } = yield* RaftLogStore
+  const { bytes, reader } = yield* RaftLogStore
   const { snapshotBytes } = yield* SharedLead
+  const { compactionBytes, compactionEntries, compactionTailEntries } = yield* NodeConfig
+  const entryCount = reader.lastIndex() - reader.firstIndex() + 1
+  const isAllowed =
+    hasOwnLimits(options) &&
+    bytes() <= 2 * compactionBytes &&
+    entryCount <= 2 * Math.max(compactionEntries, compactionTailEntries)
   const isOverdue = bytes() > 2 * Compaction.databaseBytesMax(snapshotBytes() ?? 0)
-  if (!isOverdue || hasOwnLimits(options) || (yield* RaftEngine).halted() !== undefined) return
+  if (!isOverdue || isAllowed || (yield* RaftEngine).halted() !== undefined) return
   yield* (yield* StateStore).flush
   // Save first: damage would halt the node in a requested compaction, but a damaged state must still open.
   yield* saveSnapshot(options.groupId).pipe(

@@ -92,6 +92,16 @@ it.effect(
     })
 )
 
+it.effect("a shared log that is far past explicit limits is compacted before it is used", () =>
+  Effect.gen(function* () {
+    const database = new Database()
+    yield* database.open({ compactionEntries: 1_000 })(save(30, 500))
+    const entryBytes = Effect.sync(() => database.entryBytes)
+    const limits = { compactionEntries: 10, compactionTailEntries: 5 }
+    expect(yield* database.open(limits)(entryBytes)).toBeLessThan(kibibyte)
+  })
+)
+
 it.live(
   "a shared log that is due for compaction still opens, without saving a snapshot, if the local state is damaged",
   () =>
