@@ -39,10 +39,13 @@ export class IdleSessions {
     return this.idleThrough === applied
   }
 
-  /** Returns the sessions that had been idle long enough at the latest note, the longest idle first. */
-  among(sessions: ReadonlyArray<IdleSession>): ReadonlyArray<IdleSession> {
+  /**
+   * Returns the sessions that had been idle long enough at the latest note, the longest idle first. A session
+   * that was last used at or before `oldThrough` counts as idle too.
+   */
+  among(sessions: ReadonlyArray<IdleSession>, oldThrough = 0): ReadonlyArray<IdleSession> {
     return sessions
-      .filter(({ lastIndex }) => lastIndex <= this.idleThrough)
+      .filter(({ lastIndex }) => lastIndex <= Math.max(this.idleThrough, oldThrough))
       .sort((one, other) => one.lastIndex - other.lastIndex)
   }
 

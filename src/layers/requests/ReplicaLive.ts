@@ -29,6 +29,7 @@ import {
   type ReplicaWriteFailure
 } from "../../services/requests/Replica.ts"
 import { UnprovenRequest } from "../../services/rpc/UnprovenRequest.ts"
+import type { RaftLogStore } from "../../services/storage/RaftLogStore.ts"
 import type { StateStore } from "../../services/storage/StateStore.ts"
 import { Telemetry } from "../../services/telemetry/Telemetry.ts"
 import { unlessRefused } from "../decorators/WriteMethods.ts"
@@ -168,7 +169,15 @@ function answerOf<A>(
 export const layer: Layer.Layer<
   Replica,
   never,
-  AppliedState | Coordinator | DamageMark | NodeConfig | RaftEngine | Telemetry | Boot | StateStore
+  | AppliedState
+  | Coordinator
+  | DamageMark
+  | NodeConfig
+  | RaftEngine
+  | RaftLogStore
+  | Telemetry
+  | Boot
+  | StateStore
 > = Layer.effect(
   Replica,
   Effect.zipWith(make, SessionRoom.make, (replica, openSession) => ({ ...replica, openSession }))

@@ -3,12 +3,14 @@
  *
  * Ending a session never lets a write be applied twice. At worst, a retry can no longer learn its outcome. So
  * a session stays for as long as a client retries by default. Every member measures that time, so that a new
- * leader can make room at once. Proof: `test/layers/requests/SessionRoom.test.ts`.
+ * leader can make room at once. A node may never run for that long, so many changes of leader count too.
+ * Proof: `test/layers/requests/SessionRoom.test.ts`.
  */
 import * as Effect from "effect/Effect"
 import * as Owner from "../../domain/grants/Owner.ts"
 import * as Limits from "../../domain/Limits.ts"
 import type { IdleSession } from "../../domain/log/Payload.ts"
+import * as RecentTerms from "../../domain/log/RecentTerms.ts"
 import type { SessionId } from "../../domain/log/Request.ts"
 import { TooManySessions } from "../../domain/session/Errors.ts"
 import { IdleSessions } from "../../domain/session/IdleSessions.ts"
@@ -18,6 +20,7 @@ import { AppliedState } from "../../services/engine/AppliedState.ts"
 import { RaftEngine } from "../../services/engine/RaftEngine.ts"
 import { DamageMark } from "../../services/integrity/DamageMark.ts"
 import { Coordinator } from "../../services/requests/Coordinator.ts"
+import { RaftLogStore } from "../../services/storage/RaftLogStore.ts"
 import { StateStore } from "../../services/storage/StateStore.ts"
 import * as Periodic from "../runtime/Periodic.ts"
 import * as RunningClock from "../runtime/RunningClock.ts"
@@ -28,6 +31,8 @@ const noteMillis = 1_000
 /** An earlier release let the callers without a grant take all sessions, so one entry may not be enough. */
 const entriesMax = sessionsMax / entrySessionsMax
 const withoutGrant = ""
+/** A session is idle if this many leaders have begun since its last use. Each start of a sole voter is one. */
+const idleTermCount = 64
 
 type Open = Coordinator["Service"]["openSession"]
 
@@ -44,6 +49,7 @@ export const make = Effect.gen(function* () {
   const mark = yield* DamageMark
   const { groupId } = yield* Boot
   const { reader } = yield* StateStore
+  const log = yield* RaftLogStore
   const damageAt = yield* DamageGuard.makeForSessions
   const idle = new IdleSessions({ idleMillis: Limits.retryMillisDefault })
   /**
@@ -90,7 +96,7 @@ export const make = Effect.gen(function* () {
     if (!isOwnerFull && count + pending.length < sessionsMax) return undefined
     const shortage = {
       limit: isOwnerFull ? ownedSessionsMax : sessionsMax,
-      idle: idle.among(owned)
+      idle: idle.among(owned, RecentTerms.indexBefore(log.reader, idleTermCount))
     }
     if (shortage.idle.length === 0) refusals.set(owner, { ...shortage, count })
     return shortage

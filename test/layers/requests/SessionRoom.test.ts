@@ -108,3 +108,19 @@ it.effect(
       expect(yield* inTime(at(follower, limitOf(ungranted(late))))).toBeUndefined()
     })
 )
+
+it.effect("a node that never runs for long evicts the sessions that are 64 starts old", () =>
+  Effect.gen(function* () {
+    const disk = new MemoryDisk()
+    let seed = 0
+    const briefly = <A, E>(use: Effect.Effect<A, E, KvStore>) =>
+      Effect.suspend(() =>
+        Effect.provide(Effect.andThen(ready, use), memoryNode({ disk, seed: ++seed }))
+      )
+    const ids = idsOf(ungranted, ownedSessionsMax)
+    yield* briefly(Effect.forEach(ids, open, { concurrency: "unbounded" }))
+    yield* Effect.replicateEffect(briefly(Effect.void), 62)
+    expect(yield* briefly(limitOf(ungranted(late)))).toBe(ownedSessionsMax)
+    expect(yield* briefly(limitOf(ungranted(late)))).toBeUndefined()
+  })
+)
