@@ -19,6 +19,7 @@ import * as Limits from "../../domain/Limits.ts"
 import type { KeyedValue } from "../../domain/machine/ValueStore.ts"
 import { KvStore } from "../../services/requests/KvStore.ts"
 import * as FailureLog from "./FailureLog.ts"
+import * as RecordSweep from "./RecordSweep.ts"
 
 const cachesMax = 16_384
 const pauseMillisMin = 1_000
@@ -43,6 +44,7 @@ export const make = Effect.fnUntraced(function* (prefix: string) {
   const context = yield* Effect.context<never>()
   const clock = yield* Clock.Clock
   const logFailures = yield* FailureLog.make
+  const store = yield* KvStore
   const sweep = yield* makeSweep
   const oneAtATime = yield* Semaphore.make(1)
   const caches = new Map<string, Cache>()
@@ -66,14 +68,11 @@ export const make = Effect.fnUntraced(function* (prefix: string) {
     caches.delete(namespace)
   })
 
-  return Effect.fnUntraced(function* (key: string, text: string, setAtMillis: number) {
-    const namespace = key.slice(0, key.indexOf(":") + 1)
-    if (namespace === "") return
-    const dueMillis = expiryOf(text)
-    if (!Number.isFinite(dueMillis) || dueMillis <= setAtMillis) return
+  /** Returns whether this process has begun to sweep the store id with this call. */
+  const track = Effect.fnUntraced(function* (namespace: string, dueMillis: number) {
     const cache = caches.get(namespace)
     if (cache !== undefined) {
-      if (dueMillis >= cache.dueMillis) return
+      if (dueMillis >= cache.dueMillis) return false
       cache.dueMillis = dueMillis
       yield* cache.dueChanged.open
     } else if (caches.size >= cachesMax) {
@@ -84,8 +83,32 @@ export const make = Effect.fnUntraced(function* (prefix: string) {
       const newCache = { dueMillis: 0, dueChanged: Latch.makeUnsafe() }
       caches.set(namespace, newCache)
       yield* Effect.forkIn(Effect.setContext(keepClean(namespace, newCache), context), scope)
+      return true
     }
+    return false
   }, Effect.uninterruptible)
+
+  return Effect.fnUntraced(function* (key: string, text: string, setAtMillis: number) {
+    const namespace = key.slice(0, key.indexOf(":") + 1)
+    if (namespace === "") return
+    const dueMillis = expiryOf(text)
+    if (!Number.isFinite(dueMillis) || dueMillis <= setAtMillis) return
+    if (!(yield* track(namespace, dueMillis))) return
+    // The caller waits for this much, because its program may end right after the `set`. The sweep reports
+    // a lasting failure.
+    yield* removeAround(Buffer.from(prefix + namespace), Buffer.from(prefix + key)).pipe(
+      Effect.provideService(KvStore, store),
+      Effect.ignore
+    )
+  })
+})
+
+/** Cleans one page behind `key`. Near the last key, it also cleans the first page, where old keys may lie. */
+const removeAround = Effect.fnUntraced(function* (prefix: Uint8Array, key: Uint8Array) {
+  const isExpired = (value: Uint8Array, nowMillis: number) =>
+    expiryOf(Buffer.from(value).toString()) <= nowMillis
+  const hasMore = yield* RecordSweep.removePage({ prefix, from: key }, isExpired)
+  if (!hasMore) yield* RecordSweep.removePage({ prefix, until: key }, isExpired)
 })
 
 /**

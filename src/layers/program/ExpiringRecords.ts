@@ -19,6 +19,7 @@
  */
 import { isDeepStrictEqual } from "node:util"
 import * as Clock from "effect/Clock"
+import * as Deferred from "effect/Deferred"
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
@@ -120,13 +121,22 @@ export const make = Effect.fnUntraced(function* <S extends Expiring>({
   const expiryOf = (bytes: Uint8Array) =>
     Result.getOrUndefined(codec.decode(bytes))?.state.expiresAtMillis
   yield* Effect.forkScoped(RecordSweep.run(keys.prefix, expiryOf))
+  const firstKey = yield* Deferred.make<Uint8Array>()
+  // The sweep reports a lasting failure.
+  yield* Deferred.await(firstKey).pipe(
+    Effect.flatMap((from) => RecordSweep.removeNear({ prefix: keys.prefix, from }, expiryOf)),
+    Effect.ignore,
+    Effect.forkScoped
+  )
 
   // Pauses must leave a call enough time for several attempts.
   const restMillisMax = Math.min(timeoutMillis / 5, 2_000)
   const commit = makeCommit(yield* KvStore, yield* Clock.Clock, codec, restMillisMax / 2)
   const join = yield* makeBatches(
     (key, batch: ReadonlyArray<Call<S>>) =>
-      Effect.flatMap(Effect.fromResult(keys.encode(key)), (bytes) => commit(bytes, batch)),
+      Effect.flatMap(Effect.fromResult(keys.encode(key)), (bytes) =>
+        Effect.andThen(Deferred.succeed(firstKey, bytes), commit(bytes, batch))
+      ),
     restMillisMax
   )
   return <A>(key: string, step: Step<S, A>) =>

@@ -142,3 +142,20 @@ it.effect("the sweep for expired cache entries runs again after a read of the st
     assert.strictEqual(yield* cache.size, 0)
   })
 )
+
+it.effect.each([
+  { place: "behind its key", key: "s:m", expiredKey: "s:n" },
+  { place: "at the start, if its key is the last", key: "s:z", expiredKey: "s:a" }
+])("the first `set` returns after it has deleted expired entries $place", ({ expiredKey, key }) =>
+  Effect.gen(function* () {
+    const { cache, hooks, store, unswept } = yield* setUp
+    const live = Array.from({ length: 200 }, (_, at) => `s:b${at}`)
+    yield* Effect.forEach(live, (name) => unswept.set(name, entry(5_000)), { concurrency: 200 })
+    yield* unswept.set(expiredKey, entry(-1))
+    // The program ends before the sweep of the whole cache has read a page.
+    hooks.range = (query) => (query.span._tag === "Prefix" ? Effect.never : store.range(query))
+    yield* cache.set(key, entry(5_000))
+    hooks.range = store.range
+    assert.sameMembers([...(yield* cache.keys)], [...live, key])
+  })
+)

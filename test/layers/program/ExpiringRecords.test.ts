@@ -11,7 +11,7 @@ import * as Schema from "effect/Schema"
 import * as Scope from "effect/Scope"
 import { ProposalTimedOut } from "../../../src/domain/engine/Errors.ts"
 import * as ExpiringRecords from "../../../src/layers/program/ExpiringRecords.ts"
-import { start } from "../../support/Fibers.ts"
+import { settled, start } from "../../support/Fibers.ts"
 import {
   clockAt,
   hookedNode,
@@ -189,6 +189,17 @@ describe("the sweep that deletes expired records", () => {
       expect(yield* keysUnder("")).toHaveLength(303)
       yield* again
       expect(yield* keysUnder("")).toEqual(["r/for ever", "r/other", "s"])
+    })
+  )
+
+  it.effect("removes the records behind a program's first key, before it has read all others", () =>
+    Effect.gen(function* () {
+      const { count, hooks, keysUnder, program, store } = yield* setUp
+      yield* Effect.andThen(count("a"), count("z"))
+      hooks.range = (query) => (query.span._tag === "Prefix" ? Effect.never : store.range(query))
+      yield* (yield* program(yield* clockAt(61_000)))("m")
+      yield* settled
+      expect(yield* keysUnder("r/")).toEqual(["r/a", "r/m"])
     })
   )
 
