@@ -98,6 +98,7 @@ export const breaks: Readonly<Record<string, Broken>> = {
   deletesAnotherKey: ["linearizable"],
   snapshotWithoutSessions: ["I6"],
   wakesNobody: ["watch"],
+  sleepsThroughGap: ["watch"],
   beginsBehindRevision: ["watch"],
   snapshotWithoutHistory: ["I6", "watch"],
   newLeaderEndsLeases: ["lease", "lock"],

@@ -12,7 +12,7 @@ import { Leases } from "../../src/services/requests/Leases.ts"
 import { swap } from "../support/SwappedLayers.ts"
 import { ttlMillis } from "./LeaseHolders.ts"
 import * as Planted from "./Planted.ts"
-import { manyLockTurns } from "./PlantedPrograms.ts"
+import { calm, manyLockTurns } from "./PlantedPrograms.ts"
 import { type Method, patched, swapped } from "./PlantedServices.ts"
 import { inState } from "./PlantedStores.ts"
 
@@ -45,6 +45,12 @@ const withOwnKeys = (store: KvStore["Service"]): KvStore["Service"] => {
 export const all: Readonly<Record<string, Planted.Bug>> = {
   /** A change does not wake the watchers that wait for it. */
   wakesNobody: { ...patched<Method>(WatcherIndex, "changed", () => () => {}), seed: 7 },
+  /** A change that the history does not record wakes no watcher, so the next change moves it past the gap. */
+  sleepsThroughGap: {
+    ...patched<Method>(ChangeFeed, "noteGap", () => () => {}),
+    program: calm,
+    seed: 13
+  },
   /** A watch that resumes from a revision skips that revision. */
   beginsBehindRevision: {
     ...patched<PlaceOf & Method>(

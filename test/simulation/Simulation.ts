@@ -40,6 +40,7 @@ export const states = [
   "levelRaised",
   "changesTold",
   "Compacted",
+  "historyPaused",
   "leaseGranted",
   "lockTaken",
   "lockKeysDeleted",
@@ -189,8 +190,10 @@ const run = (
     const actors = [
       ...clients.all,
       ...watchers.all,
-      ...leases.all,
-      ...new LockHolders(world, { lockStore }).all,
+      // The checks learn the revisions of leases and locks from the history, so it must stay on for them.
+      ...(world.program.seed % 8 === 5
+        ? [watchers.pauser]
+        : [...leases.all, ...new LockHolders(world, { lockStore }).all]),
       operators.operator,
       operators.upgrader,
       operators.keyKeeper,

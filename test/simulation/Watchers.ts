@@ -2,7 +2,8 @@
  * Clients that watch all keys of a simulated cluster. Each moves from node to node and resumes where it left
  * off.
  *
- * The history is short, so a watcher that falls behind gets `Compacted`.
+ * The history is short, so a watcher that falls behind gets `Compacted`. So does a watcher under which
+ * the history goes off.
  */
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
@@ -22,6 +23,7 @@ import type { World } from "./World.ts"
 
 /** At the end of a run, a waiting watcher must receive a write within this time. */
 const deliveryMillisMax = 2_000
+const pauseEveryMillisMax = 400
 
 interface WatchResult {
   readonly sets: ReadonlyArray<ChangeSet>
@@ -57,6 +59,8 @@ export const heardFrom = (
 export class Watchers {
   /** The newest revision that a purge may have dropped. */
   purgedRevision: () => number = () => -1
+  /** The newest revision that a pause of the history may have dropped, or left unrecorded. */
+  private pausedRevision = -1
   private readonly world: World
   private readonly bytesKept: number
   private readonly restMillis: number
@@ -95,8 +99,9 @@ export class Watchers {
         const name = waiting[at]!
         // A removed member receives no more entries.
         const hasNone = from(name) === startRevisions[at]
+        const isBehindPause = startRevisions[at]! <= this.pausedRevision
         findings.expect(
-          isDelivered || hasNone,
+          isDelivered || hasNone || isBehindPause,
           "watch",
           () => `${name} does not send a write to its watcher`
         )
@@ -123,17 +128,43 @@ export class Watchers {
   /** Enables the history, once the cluster's level supports it. */
   get keeper(): Effect.Effect<void> {
     return Effect.gen({ self: this }, function* () {
-      const { cluster } = this.world
+      do yield* Effect.sleep(50)
+      while (!this.world.isOver && !(yield* this.keep(this.bytesKept)))
+    })
+  }
+
+  /** Turns the history off under the watchers, and soon on again, until the run is over. */
+  get pauser(): Effect.Effect<void> {
+    return Effect.gen({ self: this }, function* () {
+      const { cluster, findings, sim } = this.world
       while (!this.world.isOver) {
-        yield* Effect.sleep(50)
-        const name = cluster.readyLeader()
-        if (name === undefined) continue
-        if (cluster.applier(name).members.level < Level.watchesAndLeases) continue
-        const keepHistory = Effect.flatMap(Coordinator, (it) => it.keepHistory(this.bytesKept))
-        const answer = yield* this.world.call(name, keepHistory)
-        if (answer !== "lost" && Exit.isSuccess(answer)) return
+        yield* Effect.sleep(sim.numbers.below(pauseEveryMillisMax))
+        if (!cluster.openNames.some((name) => isWatchable(this.world, name))) continue
+        this.pausedRevision = Number.POSITIVE_INFINITY
+        if (yield* this.keep(0)) findings.reach("historyPaused")
+        do yield* Effect.sleep(1 + sim.numbers.below(this.restMillis))
+        while (!(yield* this.keep(this.bytesKept)))
+        this.pausedRevision = this.newestRevision
       }
     })
+  }
+
+  /** Asks the leader to set the history's size. Returns whether that is known to have succeeded. */
+  private keep(bytes: number): Effect.Effect<boolean> {
+    return Effect.gen({ self: this }, function* () {
+      const { cluster } = this.world
+      const name = cluster.readyLeader()
+      if (name === undefined) return false
+      if (cluster.applier(name).members.level < Level.watchesAndLeases) return false
+      const keepHistory = Effect.flatMap(Coordinator, (it) => it.keepHistory(bytes))
+      const answer = yield* this.world.call(name, keepHistory)
+      return answer !== "lost" && Exit.isSuccess(answer)
+    })
+  }
+
+  private get newestRevision(): number {
+    const { cluster } = this.world
+    return Math.max(...cluster.openNames.map((open) => cluster.applier(open).revision))
   }
 
   private get watcher(): Effect.Effect<void> {
@@ -154,9 +185,8 @@ export class Watchers {
         if (result.sets.some(({ changes }) => changes.length > 0)) findings.reach("changesTold")
         if (result.refusal?._tag !== "Compacted") continue
         findings.reach("Compacted")
-        const newest = Math.max(...cluster.openNames.map((open) => cluster.applier(open).revision))
-        if ((next ?? 0) > this.purgedRevision())
-          watch.told.forgotten(next ?? 0, newest, this.bytesKept / 2)
+        if ((next ?? 0) > Math.max(this.purgedRevision(), this.pausedRevision))
+          watch.told.forgotten(next ?? 0, this.newestRevision, this.bytesKept / 2)
         next = result.refusal.oldest
       }
     })

@@ -43,6 +43,7 @@ export function change<A>(changing: CommitContext, body: (store: SealedValueStor
   const store = new SealedValueStore(transaction, readingOf(changing), changeLog)
   const result = unlessDamaged(store, body)
   const { revision } = store
+  if (changeLog === undefined && revision > state.applied.revision) feed.noteGap(revision)
   state.applied = { ...state.applied, revision }
   state.sealed("storage", store.sealCount)
   if (history === undefined || changeLog?.isEmpty !== false) return result

@@ -1,7 +1,8 @@
 /**
  * Holds the newest changes in memory for watchers that are up to date, and wakes waiting watchers (SPEC §22).
  *
- * Only committed changes are published. Every change wakes all watchers of the changed key.
+ * Only committed changes are published. Every change wakes all watchers of the changed key. A change
+ * that the history does not record wakes every watcher.
  * Proof: `ChangeFeed.test.ts`.
  */
 import type { Revision } from "../Ids.ts"
@@ -36,6 +37,8 @@ export class ChangeFeed {
   private unmarkedBytes = 0
   /** The changes of the commit in progress. */
   private stagedChanges: Array<FedChanges> = []
+  /** The newest revision of the commit in progress whose changes were not recorded. */
+  private stagedGap: Revision | undefined = undefined
   private readonly interests = new WatcherIndex()
   /**
    * The callbacks of the watchers that are about to be woken. The callbacks run only after the search of
@@ -52,9 +55,20 @@ export class ChangeFeed {
     this.stagedChanges.push(changes)
   }
 
+  /**
+   * Notes that `revision` changed keys while the history was off. Any watcher may have missed a change, so
+   * the commit wakes them all at their own positions, where they fail with `Compacted`.
+   */
+  noteGap(revision: Revision): void {
+    this.stagedGap = revision
+    // The history dropped the earlier changes of this commit when it was turned off.
+    if (this.stagedChanges.length > 0) this.stagedChanges = []
+  }
+
   /** Discards the staged changes after a failed commit. */
   drop(): void {
     this.stagedChanges = []
+    this.stagedGap = undefined
   }
 
   /**
@@ -65,6 +79,9 @@ export class ChangeFeed {
    * old revision until the history drops that revision.
    */
   tell(historyBytesMax: number): void {
+    const { stagedGap } = this
+    this.stagedGap = undefined
+    if (stagedGap !== undefined) this.restart((stagedGap + 1) as Revision)
     if (this.stagedChanges.length === 0) return
     const { stagedChanges } = this
     this.stagedChanges = []

@@ -33,6 +33,9 @@ interface Reading {
 export const isKept = (history: History | undefined): history is History =>
   history !== undefined && history.bytesMax > 0
 
+/** A node reports its watches to the leader this often: hourly, if the history expires after a day. */
+export const renewalMillisOf = (historyIdleMillis: number): number => historyIdleMillis / 24
+
 /**
  * Applies a `KeepHistory` command, which enables, resizes or disables the history. A newly enabled history
  * starts at the next revision.

@@ -31,8 +31,8 @@ export interface History {
   /** Above this limit, the oldest revisions are dropped. 0 means that the history is disabled. */
   readonly bytesMax: number
   /**
-   * The log index of the last `KeepHistory` entry. While a node has watchers, it asks for such an entry at
-   * intervals. The leader disables the history if this index stays the same for a long time.
+   * The log index of the last `KeepHistory` entry. A leader of release 1.7.0 or earlier disables the history
+   * if this index stays the same for a long time.
    */
   readonly askedIndex: LogIndex
 }

@@ -8,6 +8,7 @@
 
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
+import * as Option from "effect/Option"
 import * as Stream from "effect/Stream"
 import type { PayloadOf } from "../../domain/api/Operations.ts"
 import { CapabilityCheckFailed } from "../../domain/capability/Errors.ts"
@@ -15,6 +16,7 @@ import * as Formats from "../../domain/capability/Formats.ts"
 import * as Endpoint from "../../domain/Endpoint.ts"
 import { CutoverOutcomeUnknown } from "../../domain/encryption/Errors.ts"
 import type { NodeName } from "../../domain/Ids.ts"
+import * as History from "../../domain/watch/History.ts"
 import { AccessAdmin } from "../../services/administration/AccessAdmin.ts"
 import { type AddRequest, ClusterAdmin } from "../../services/administration/ClusterAdmin.ts"
 import { LevelLimit } from "../../services/administration/LevelLimit.ts"
@@ -40,6 +42,7 @@ import { Leases } from "../../services/requests/Leases.ts"
 import { OtherHistory } from "../../services/requests/OtherHistory.ts"
 import { Replica } from "../../services/requests/Replica.ts"
 import { Watch } from "../../services/requests/Watch.ts"
+import * as MonotonicClock from "../runtime/MonotonicClock.ts"
 import * as Periodic from "../runtime/Periodic.ts"
 import * as AuditSurveyLive from "./AuditSurveyLive.ts"
 import * as ClusterScrubLive from "./ClusterScrubLive.ts"
@@ -180,17 +183,12 @@ const payloadOf = ({
 }
 
 /**
- * How many times per `historyIdleMillis` a node with watchers asks the leader to keep the change history. The
- * cluster drops the history if no node has asked for that long.
- */
-const renewals = 4
-
-/**
  * Provides `Watch` on any member (SPEC §9, §22).
  *
  * Before a watch starts, this layer asks the leader to keep the history of changes. If an election is in
- * progress, the layer waits for a leader. It keeps asking for as long as this node has watchers.
- * Proof: `test/contracts/Watch.ts`, `test/e2e/Watch.test.ts`.
+ * progress, the layer waits for a leader. Every watch is covered by a renewal, however short the watch is.
+ * Proof: `test/contracts/Watch.ts`, `test/layers/requests/HistoryKeeper.test.ts`,
+ * `test/e2e/Watch.test.ts`.
  */
 const makeWatch = Effect.gen(function* () {
   const replica = yield* Replica
@@ -217,18 +215,37 @@ const makeWatch = Effect.gen(function* () {
         watcherCount -= 1
       })
   )
-  const renew = Effect.suspend(() =>
-    watcherCount === 0 ? Effect.void : Effect.ignore(keep({ isRenewed: true }))
+  const renewalMillis = History.renewalMillisOf(historyIdleMillis)
+  const nowMillis = yield* MonotonicClock.now
+  /** A watch that starts before this time is covered by the latest renewal. */
+  let coveredUntilMillis = Number.NEGATIVE_INFINITY
+  const renew = Effect.suspend(() => {
+    coveredUntilMillis = nowMillis() + renewalMillis
+    return keep({ isRenewed: true })
+  }).pipe(
+    Effect.onError(() =>
+      Effect.sync(() => {
+        coveredUntilMillis = Number.NEGATIVE_INFINITY
+      })
+    ),
+    Effect.option
   )
-  yield* Periodic.every("history renewal", historyIdleMillis / renewals, renew)
+  const renewIfWatched = Effect.suspend(() =>
+    watcherCount === 0 ? Effect.void : Effect.asVoid(renew)
+  )
+  yield* Periodic.every("history renewal", renewalMillis, renewIfWatched)
   return Watch.of({
     changes: (options) =>
       Stream.unwrap(
         Effect.gen(function* () {
-          yield* Effect.catchTag(keep({}), "HistoryBytesOutOfRange", Effect.die)
+          const { since } = yield* Effect.catchTag(keep({}), "HistoryBytesOutOfRange", Effect.die)
           // Catch up with the leader first. Otherwise a lagging node would report writes from before the
           // watch began.
           yield* caughtUp
+          if (nowMillis() >= coveredUntilMillis) {
+            // If the renewal has turned the history on again, this node must apply that entry too.
+            if (Option.exists(yield* renew, (kept) => kept.since !== since)) yield* caughtUp
+          }
           yield* countWatcher
           return Stream.provideService(watch.changes(options), OtherHistory, otherHistory)
         })

@@ -10,6 +10,7 @@ import * as Effect from "effect/Effect"
 import { dual } from "effect/Function"
 import * as Layer from "effect/Layer"
 import type * as Option from "effect/Option"
+import * as Schedule from "effect/Schedule"
 import * as Stream from "effect/Stream"
 import { type DurationText, millisOfInput } from "../../domain/DurationText.ts"
 import type { LockLost } from "../../domain/lease/Errors.ts"
@@ -19,7 +20,7 @@ import { Elections } from "../../services/locks/Elections.ts"
 import { type Held, type LockFailure, Locks } from "../../services/locks/Locks.ts"
 import type { KvStore } from "../../services/requests/KvStore.ts"
 import type { Leases } from "../../services/requests/Leases.ts"
-import { Watch } from "../../services/requests/Watch.ts"
+import { Watch, type WatchFailure } from "../../services/requests/Watch.ts"
 import * as AdminArguments from "../decorators/AdminArguments.ts"
 import * as OptionArguments from "../decorators/OptionArguments.ts"
 import * as ServiceSpans from "../decorators/ServiceSpans.ts"
@@ -104,12 +105,19 @@ export const elections = (
         leader,
         leaders: (name) =>
           watch.changes({ span: LockQueue.spanOf(name), marks: true }).pipe(
+            // A new watch begins with a mark, so the leader is read again after a gap.
+            Stream.retry(whileCompacted),
             Stream.mapEffect(() => leader(name)),
             Stream.changesWith((a, b) => a?.fencing === b?.fencing)
           )
       })
     })
   )
+
+const whileCompacted = Schedule.forever.pipe(
+  Schedule.setInputType<WatchFailure>(),
+  Schedule.while(({ input }) => input._tag === "Compacted")
+)
 
 const leadingOf = ({ createRevision: fencing, value }: KeyedValue) => ({
   fencing,

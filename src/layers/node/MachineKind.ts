@@ -19,7 +19,6 @@ import * as LeadershipLive from "../administration/LeadershipLive.ts"
 import * as ByteArguments from "../decorators/ByteArguments.ts"
 import * as ServiceSpans from "../decorators/ServiceSpans.ts"
 import * as NodeFront from "../front/NodeFront.ts"
-import * as HistoryExpiryLive from "../requests/HistoryExpiryLive.ts"
 import * as KvStoreLive from "../requests/KvStoreLive.ts"
 import * as KvStoreNone from "../requests/KvStoreNone.ts"
 import * as LeasesLive from "../requests/LeasesLive.ts"
@@ -48,12 +47,7 @@ export interface MachineKind<Machine, Store> {
 }
 
 /** The key-value services that a program calls: keys, watches and leases (SPEC §7, §22, §23). */
-const kvServices = Layer.mergeAll(
-  KvStoreLive.layer,
-  WatchLive.layer,
-  LeasesLive.layer,
-  HistoryExpiryLive.layer
-)
+const kvServices = Layer.mergeAll(KvStoreLive.layer, WatchLive.layer, LeasesLive.layer)
 
 const kvMachine: Layer.Layer<StateMachine> = Layer.succeed(StateMachine, {
   apply: KvMachine.apply,

@@ -14,47 +14,37 @@ import * as Option from "effect/Option"
 import * as Stream from "effect/Stream"
 import * as ChangeFrame from "../../domain/api/ChangeFrame.ts"
 import type { Revision } from "../../domain/Ids.ts"
-import { invariant } from "../../domain/Invariant.ts"
 import { RevisionOutOfRange } from "../../domain/kv/Errors.ts"
 import * as Span from "../../domain/kv/Span.ts"
 import * as Txn from "../../domain/kv/Txn.ts"
 import * as Limits from "../../domain/Limits.ts"
 import type { ChangeSet } from "../../domain/watch/Change.ts"
-import { Compacted, HistoryBytesOutOfRange } from "../../domain/watch/Errors.ts"
+import { Compacted } from "../../domain/watch/Errors.ts"
 import * as History from "../../domain/watch/History.ts"
 import { AppliedState } from "../../services/engine/AppliedState.ts"
 import { RaftEngine } from "../../services/engine/RaftEngine.ts"
-import { NodeConfig } from "../../services/node/NodeConfig.ts"
-import { Coordinator } from "../../services/requests/Coordinator.ts"
 import { OtherHistory } from "../../services/requests/OtherHistory.ts"
 import { Watch, type WatchFailure, type WatchOptions } from "../../services/requests/Watch.ts"
 import { WatchSink } from "../../services/requests/WatchSink.ts"
-import * as MonotonicClock from "../runtime/MonotonicClock.ts"
 import * as Periodic from "../runtime/Periodic.ts"
 import * as SharedTimeSlice from "../runtime/SharedTimeSlice.ts"
 import * as TimeSlice from "../runtime/TimeSlice.ts"
+import * as HistoryKeeper from "./HistoryKeeper.ts"
 import * as ReplicaLive from "./ReplicaLive.ts"
 import { WatchGroups } from "./WatchGroups.ts"
-import * as WatchLevelGuard from "./WatchLevelGuard.ts"
 
 /**
  * How many watchers are woken immediately when an entry is applied, before the writing client gets its
  * answer. Any further watchers are woken later, so that they do not delay that answer.
  */
 const atOnceMax = 4
-/**
- * The leader writes at most this many renewals to the Raft log per `historyIdleMillis`. A renewal asks the
- * leader to keep the history of changes, and nodes with watchers send renewals repeatedly. Without this
- * limit, read-only clients could cause many writes.
- */
-const renewalsMax = 8
 
 const make = Effect.gen(function* () {
   const applied = yield* AppliedState
   const engine = yield* RaftEngine
   const { view } = yield* ReplicaLive.make
   const thread = yield* SharedTimeSlice.make
-  const keep = yield* makeKeep
+  const keep = yield* HistoryKeeper.make
   const wakeSoon = yield* makeWakeSoon
   // Wake all watchers when the engine halts, so that they fail instead of waiting forever.
   const wakeOnHalt = Effect.onExit(engine.stopped, () => Effect.sync(() => applied.feed.wakeAll()))
@@ -166,39 +156,6 @@ const make = Effect.gen(function* () {
           : Stream.fail(refusal)
       }),
     keep
-  })
-})
-
-/** Builds `Watch.keep`, which makes the leader start or continue recording the change history. */
-const makeKeep = Effect.gen(function* () {
-  const applied = yield* AppliedState
-  const coordinator = yield* Coordinator
-  const hasLevel = yield* WatchLevelGuard.make
-  const { historyIdleMillis } = yield* NodeConfig
-  const nowMillis = yield* MonotonicClock.now
-  let renewedAt = Number.NEGATIVE_INFINITY
-  return Effect.fnUntraced(function* ({
-    bytes,
-    isRenewed = false
-  }: Parameters<Watch["Service"]["keep"]>[0]) {
-    const { historyBytesMax: most, historyBytesMin: least } = Limits
-    if (bytes !== undefined && !(Number.isInteger(bytes) && bytes >= least && bytes <= most)) {
-      return yield* new HistoryBytesOutOfRange({ bytes, bytesMin: least, bytesMax: most })
-    }
-    yield* hasLevel
-    const history = History.isKept(applied.history) ? applied.history : undefined
-    const bytesMax = bytes ?? history?.bytesMax ?? Limits.historyBytesDefault
-    const isDue = isRenewed && nowMillis() - renewedAt >= historyIdleMillis / renewalsMax
-    // Always propose a limit, because this node may not have applied the latest one.
-    if (isDue || bytes !== undefined || history === undefined) {
-      yield* coordinator.keepHistory(bytesMax)
-      // Remember the time, to limit the rate of renewals. Only the leader reaches this line. On a follower,
-      // `keepHistory` fails, and the call is forwarded to the leader.
-      renewedAt = nowMillis()
-    }
-    const keptHistory = applied.history
-    invariant(keptHistory !== undefined, "the change history must be on at this point")
-    return { since: keptHistory.since, bytes: keptHistory.bytesMax }
   })
 })
 
