@@ -33,6 +33,7 @@ it.live(
       const out = join(yield* temporaryDirectory, "app")
       yield* succeed("encryption", "enable-storage-envelope", ...socket)
       yield* succeed("access", "add", "app", "--role", "write", "--out", out, ...socket)
+      yield* succeed("encryption", "slot", "add", "safe", "--recovery", ...socket)
       const before = json(yield* sealog("encryption", "status", "--json", ...socket))
 
       const remove = ["member", "remove", "n3", "--compromised", "--json", ...socket]
@@ -40,7 +41,9 @@ it.live(
         yield* sealog(...remove.with(2, "N3")),
         /the members are n1, n2, n3.*\(MemberUnknown\)/
       )
-      const removed = json(yield* sealog(...remove)) as Removed
+      const removal = yield* sealog(...remove)
+      const removed = json(removal) as Removed
+      expect(removal.stderr).toContain(`backups: --fingerprint ${removed.fingerprint.slice(0, 32)}`)
       expect(removed).toMatchObject({ id: 3, clients: ["app"] })
       const after = json(yield* sealog("encryption", "status", "--json", ...socket))
       // The command replaces both keys. The leader may have replaced one or both just before.

@@ -13,6 +13,7 @@ import * as KekProviderEnvironment from "../encryption/KekProviderEnvironment.ts
 import * as KekProviderFile from "../encryption/KekProviderFile.ts"
 import * as KekProviderNone from "../encryption/KekProviderNone.ts"
 import * as KekProviderPkcs11 from "../encryption/KekProviderPkcs11.ts"
+import * as Arguments from "./Arguments.ts"
 import { TwoKekSources } from "./Failure.ts"
 import * as Flags from "./Flags.ts"
 import { CommandProcess } from "./Process.ts"
@@ -53,6 +54,15 @@ const sources = (
 ]
 
 export const isGiven = (flags: KekFlags): boolean => sources(flags, {}).length > 0
+
+/** The KEK flags on the command line itself. A variable or a `--config` file is meant for every command. */
+export const typedFlags: Effect.Effect<ReadonlyArray<string>> = Effect.map(
+  Arguments.typed,
+  (line) =>
+    ["kek-file", "kek-env", "kek-command", "kek-pkcs11"]
+      .filter((name) => Arguments.valueOf(name, line) !== undefined)
+      .map((name) => `--${name}`)
+)
 
 /** Returns the KEK provider that the flags select. If no KEK flag was passed, the provider has no KEK. */
 export const layerOf = (flags: KekFlags): Effect.Effect<Layer.Layer<KekProvider>, TwoKekSources> =>

@@ -24,6 +24,7 @@ import * as MemberProgress from "./MemberProgress.ts"
 import * as Output from "./Output.ts"
 import * as Progress from "./Progress.ts"
 import * as RenewKey from "./RenewKey.ts"
+import * as Warnings from "./Warnings.ts"
 
 const nameOf = Option.liftPredicate(Schema.is(NodeName))
 
@@ -173,6 +174,7 @@ const removeCompromised = Effect.fnUntraced(function* (
   client: ProcedureClient.Client,
   nodeName: NodeName
 ) {
+  yield* Warnings.ofFingerprint(client)
   let isRemoved = false
   const warn = (cause: Cause.Cause<unknown>) => {
     const rest = `its keys might still be in use; ${RemoveCompromised.keyReplacement}`

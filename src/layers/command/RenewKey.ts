@@ -9,6 +9,7 @@ import * as Effect from "effect/Effect"
 import * as RenewKey from "../operations/RenewKey.ts"
 import * as Client from "./Client.ts"
 import * as Output from "./Output.ts"
+import * as Warnings from "./Warnings.ts"
 
 export const textOf = ({ clients, fingerprint }: RenewKey.Result): string =>
   `the cluster's new fingerprint is ${fingerprint}; ${
@@ -22,6 +23,7 @@ export const command = Command.make(
   Client.flags,
   Effect.fnUntraced(function* (flags) {
     const client = yield* Client.connect(flags)
+    yield* Warnings.ofFingerprint(client)
     const renewal = yield* RenewKey.run(client)
     yield* Output.answer({ json: renewal, text: textOf(renewal) })
   }, Effect.scoped)

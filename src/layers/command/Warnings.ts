@@ -4,8 +4,10 @@
  * Proof: `test/layers/client/RestartFindings.test.ts`, `test/layers/command/encryption/SingleSteps.test.ts`.
  */
 import * as Effect from "effect/Effect"
+import type * as Scope from "effect/Scope"
 import * as RestartFindings from "../client/RestartFindings.ts"
 import * as EncryptionChecks from "../operations/EncryptionChecks.ts"
+import * as FingerprintChange from "../operations/FingerprintChange.ts"
 import type { Client } from "../operations/ProcedureClient.ts"
 import * as Output from "./Output.ts"
 import * as Progress from "./Progress.ts"
@@ -19,6 +21,10 @@ export const ofRestarts = (client: Client): Effect.Effect<void> =>
   Effect.flatMap(RestartFindings.survey(client), (answers) =>
     print(RestartFindings.linesOf(answers))
   )
+
+/** Warns when the scope closes, if the fingerprint that belongs to a recovery key has changed by then. */
+export const ofFingerprint = (client: Client): Effect.Effect<void, never, Scope.Scope> =>
+  FingerprintChange.watch(client, print)
 
 /** Warns before a single step of an encryption, where `encryption enable` would refuse. */
 export const beforeStep = Effect.fnUntraced(function* (client: Client): Effect.fn.Return<void> {

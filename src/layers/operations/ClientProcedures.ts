@@ -18,6 +18,7 @@ import * as ChangeKek from "./ChangeKek.ts"
 import * as CheckCluster from "./CheckCluster.ts"
 import * as Compact from "./Compact.ts"
 import * as EncryptEverything from "./EncryptEverything.ts"
+import * as FingerprintChange from "./FingerprintChange.ts"
 import * as GrantAccess from "./GrantAccess.ts"
 import * as InputFile from "./InputFile.ts"
 import * as KvImport from "./KvImport.ts"
@@ -52,7 +53,13 @@ export const changeKek = (
   options: ChangeKek.Options
 ): Procedure<ChangeKek.Result, ChangeKek.Event, ChangeKek.Failure, ClientTransport> =>
   inProgram((client) =>
-    ChangeKek.make(client, OptionArguments.ofProcedure("changeKek", options, "name", "kek", "keep"))
+    FingerprintChange.logging(
+      client,
+      ChangeKek.make(
+        client,
+        OptionArguments.ofProcedure("changeKek", options, "name", "kek", "keep")
+      )
+    )
   )
 
 /**

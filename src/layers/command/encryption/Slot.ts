@@ -139,6 +139,41 @@ const mayExist = (cause: Cause.Cause<{ readonly _tag: string }>): boolean =>
     onSome: FailureMeaning.isOutcomeUnknown
   })
 
+/** The recovery key is stored nowhere, so even a closed pipe is a failure. */
+class RecoveryKeyNotPrinted extends Output.OutputFailure {
+  readonly addedName: string | undefined
+
+  constructor(cause: Error, addedName: string | undefined) {
+    super({ cause })
+    this.addedName = addedName
+  }
+
+  override get message() {
+    const problem = `the recovery key could not be written to stdout (${this.cause.message})`
+    return this.addedName === undefined
+      ? `${problem}, so no slot was added`
+      : `${problem}, so the key is lost. Its slot was added; run \`sealog encryption slot remove ${this.addedName}\`, and add a new key`
+  }
+}
+
+/** `addedName` is the name of the key's slot, if that slot exists already. */
+const printKey = (text: string, addedName?: string): Effect.Effect<void, Output.OutputFailure> =>
+  Effect.matchEffect(Output.lines([text]), {
+    onFailure: ({ cause }) => new RecoveryKeyNotPrinted(cause, addedName),
+    onSuccess: (isOpen) =>
+      isOpen ? Effect.void : new RecoveryKeyNotPrinted(new Error("the pipe is closed"), addedName)
+  })
+
+/** Scripts pass a KEK to every command, so this is not an error. */
+const warnOfUnusedKek = Effect.flatMap(KekSource.typedFlags, (flags) =>
+  Warnings.print(
+    flags.map(
+      (flag) =>
+        `${flag} is ignored, because --recovery generates a new key. To add the KEK that you passed, omit --recovery, and keep its slot with \`rotate-kek --keep\``
+    )
+  )
+)
+
 /**
  * Generates a recovery key, and adds a slot for it. The key is stored nowhere, so it must be printed whenever
  * the slot might exist. In text mode, the key is printed before the request is sent. With `--json`, the key
@@ -155,7 +190,7 @@ const addRecovery = Effect.fnUntraced(function* (client: Client, name: KeySlot["
   const key = { recoveryKey, ...(fingerprint && { fingerprint }) }
   const isJson = yield* Output.Json
   if (!isJson) {
-    yield* Output.line(
+    yield* printKey(
       `the recovery key for slot ${name} is shown only this once:\n\n  ${recoveryKey}\n\nwrite it down, and try it with \`encryption recovery verify\`${fingerprintText(fingerprint)}`
     )
   }
@@ -166,17 +201,20 @@ const addRecovery = Effect.fnUntraced(function* (client: Client, name: KeySlot["
     mayExist(cause) ? keyAlone : Effect.void
   )
   const waitsFor = yield* Effect.onError(awaitMembers(client, outcome.index), () => keyAlone)
-  yield* Output.answer({
-    json: { ...outcome, waitsFor, ...key },
-    text: `slot ${name} was added: its recovery key can decrypt the cluster's data${waitsText(waitsFor)}`
-  })
+  if (isJson) return yield* printKey(JSON.stringify({ ...outcome, waitsFor, ...key }), name)
+  yield* Output.line(
+    `slot ${name} was added: its recovery key can decrypt the cluster's data${waitsText(waitsFor)}`
+  )
 })
 
 const add = Command.make(
   "add",
   { name, recovery, ...KekSource.flags, ...CommandClient.flags },
   Effect.fnUntraced(function* ({ name, recovery, ...flags }) {
-    if (recovery) return yield* addRecovery(yield* CommandClient.connect(flags), name)
+    if (recovery) {
+      yield* warnOfUnusedKek
+      return yield* addRecovery(yield* CommandClient.connect(flags), name)
+    }
     const { slotKey: publicKey } = yield* loadNewKek(flags, name)
     const client = yield* CommandClient.connect(flags)
     const outcome = yield* addSlot(client, { name, kind: "node", publicKey })
@@ -220,6 +258,7 @@ const remove = Command.make(
   { names: Argument.variadic(name, { min: 1 }), ...CommandClient.flags },
   Effect.fnUntraced(function* ({ names, ...flags }) {
     const client = yield* CommandClient.connect(flags)
+    yield* Warnings.ofFingerprint(client)
     const json = yield* Progress.rendering(showRemoval(client), (report) =>
       ChangeKek.removeSlots(client, names, report, report)
     )
@@ -249,6 +288,7 @@ export const rotateKek = Command.make(
   Effect.fnUntraced(function* ({ keep, name, ...flags }) {
     const kek = yield* loadNewKek(flags, name)
     const client = yield* CommandClient.connect(flags)
+    yield* Warnings.ofFingerprint(client)
     const json = yield* Progress.rendering(showRemoval(client), (report) =>
       ChangeKek.change(client, { name, kek, keep }, report, report)
     )

@@ -110,6 +110,21 @@ describe("`sealog encryption slot add --recovery`", () => {
     })
   )
 
+  it.live("warns that it ignores a KEK flag, but does not warn of a variable", () =>
+    Effect.gen(function* () {
+      const to = ["--endpoint", (yield* servedNode).address]
+      yield* Process.succeed("encryption", "enable-storage-envelope", ...to)
+      const environment = { SEALOG_KEK_FILE: "escrow" }
+      const quiet = yield* CommandInProcess.run([...line, ...to], { environment })
+      expect([quiet.code, quiet.stderr]).toEqual([0, ""])
+      for (const [at, flag] of [["--kek-file", "escrow"], ["--kek-command=false"]].entries()) {
+        const { code, stderr } = yield* Process.sealog(...line.with(3, `s${at}`), ...flag, ...to)
+        expect(stderr).toMatch(/^warning: --kek-(file|command) is ignored, because --recovery.*\n$/)
+        expect(code).toBe(0)
+      }
+    })
+  )
+
   it.live("prints no recovery key if the KEK slot cannot be added", () =>
     Effect.gen(function* () {
       const { address } = yield* servedNode
