@@ -20,14 +20,24 @@ export class SnapshotCorrupted extends ReadableError.WithSchema<SnapshotCorrupte
       "slotUnknown"
     ]),
     /** True if the bytes arrived intact, but hold a row that was damaged before the snapshot was taken. */
-    hasDamagedRow: Schema.optionalKey(Schema.Boolean)
+    hasDamagedRow: Schema.optionalKey(Schema.Boolean),
+    /** If other bytes follow a complete snapshot file: the size of the snapshot. */
+    snapshotBytes: Schema.optionalKey(Schema.Int)
   }
 ) {
   override get message() {
     if (this.hasDamagedRow === true) {
       return "the snapshot holds a row that was damaged before the snapshot was taken. Run `sealog check` to find the damaged member. If this is your only backup, `sealog snapshot restore --skip-damaged` restores the other keys"
     }
-    return `these bytes are not a usable snapshot (${this.reason}); use another snapshot, or fetch this one again`
+    const problem = `these bytes are not a usable snapshot (${this.reason})`
+    if (this.snapshotBytes !== undefined) {
+      return `${problem}: other bytes follow its end, such as messages after \`2>&1\`. Rescue it with \`head -c ${this.snapshotBytes} FILE > NEW\``
+    }
+    const rescue =
+      this.reason === "notASnapshot"
+        ? ". If the file begins with messages, as after `2>&1`, drop one line at a time with `tail -n +2 FILE > NEW`"
+        : ""
+    return `${problem}; use another snapshot, or fetch this one again${rescue}`
   }
 }
 

@@ -179,6 +179,7 @@ export class SnapshotFileReader {
   private digest: Buffer | undefined = undefined
   private frameNumber = 0
   private hasEnded = false
+  private pushedBytes = 0
 
   /** True if the last frame has been read and no bytes follow it. */
   get isComplete(): boolean {
@@ -186,6 +187,7 @@ export class SnapshotFileReader {
   }
 
   push(bytes: Uint8Array): void {
+    this.pushedBytes += bytes.length
     this.waiting.push(bytes)
   }
 
@@ -214,7 +216,10 @@ export class SnapshotFileReader {
   next(key: DataKey | undefined): Result.Result<Buffer | undefined, SnapshotCorrupted> {
     const { digest, waiting } = this
     if (digest === undefined || waiting.length === 0) return Result.succeed(undefined)
-    if (this.hasEnded) return corrupted("afterEnd")
+    if (this.hasEnded) {
+      const snapshotBytes = this.pushedBytes - waiting.length
+      return Result.fail(new SnapshotCorrupted({ reason: "afterEnd", snapshotBytes }))
+    }
     if (waiting.length < frameHeadBytes) return Result.succeed(undefined)
     const head = waiting.peek(frameHeadBytes)
     const [length, last] = [head.readUInt32BE(0), head[4]!]
