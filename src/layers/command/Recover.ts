@@ -10,6 +10,7 @@ import * as Flags from "./Flags.ts"
 import * as KekSource from "./KekSource.ts"
 import * as Output from "./Output.ts"
 import * as Progress from "./Progress.ts"
+import * as RestoredAccess from "./RestoredAccess.ts"
 import * as SkipDamaged from "./SkipDamaged.ts"
 import * as Snapshot from "./Snapshot.ts"
 import * as ConfigFile from "./serve/ConfigFile.ts"
@@ -36,7 +37,7 @@ export const command = Command.make(
     const { recover } = yield* Effect.promise(() => import("../operations/Recovery.ts"))
     const { warningsOf } = yield* Effect.promise(() => import("../operations/SnapshotRestore.ts"))
     const result = yield* Effect.provide(
-      Progress.metered(Effect.scoped(recover({ directory, into, keepsAccess, skipsDamaged }))),
+      Progress.metered(recover({ directory, into, keepsAccess, skipsDamaged })),
       yield* KekSource.layerOf(flags)
     )
     const {
@@ -76,10 +77,11 @@ export const command = Command.make(
         lastIndex,
         commitIndex,
         possibleRetryCount,
+        ...RestoredAccess.jsonOf(result),
         ...(yield* SkipDamaged.report(result)),
         ...(incomplete && { ...jsonOf(incomplete), missingTo: incomplete.missingTo })
       },
-      text: `${into} has ${keyCount} keys, recovered from ${nodeName}'s ${source} up to entry ${lastIndex}${open}\n${missing}\nthis is a new cluster, so recover on one node only: start ${nodeName} on this directory, then let other nodes join with empty directories; never start the old members again${Snapshot.accessNote(keepsAccess, result)}`
+      text: `${into} has ${keyCount} keys, recovered from ${nodeName}'s ${source} up to entry ${lastIndex}${open}\n${missing}\nthis is a new cluster, so recover on one node only: start ${nodeName} on this directory, then let other nodes join with empty directories; never start the old members again${RestoredAccess.textOf(result)}`
     })
     yield* Warnings.print(warningsOf(into, result))
     if (incomplete !== undefined) return yield* new AnswerTellsFailure({ cause: incomplete })

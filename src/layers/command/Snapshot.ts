@@ -28,6 +28,7 @@ import * as Range from "./kv/Range.ts"
 import * as Output from "./Output.ts"
 import { CommandProcess } from "./Process.ts"
 import * as Progress from "./Progress.ts"
+import * as RestoredAccess from "./RestoredAccess.ts"
 import * as SkipDamaged from "./SkipDamaged.ts"
 import * as ConfigFile from "./serve/ConfigFile.ts"
 import * as Warnings from "./Warnings.ts"
@@ -207,19 +208,6 @@ export const keepsAccess: Flag.Flag<boolean> = Flag.Boolean("keep-access").pipe(
   Flag.withDefault(false)
 )
 
-/**
- * Returns a note on how clients get access to the restored cluster. The note is empty with `--keep-access`.
- */
-export const accessNote = (
-  keepsAccess: boolean,
-  { isClosed }: { readonly isClosed?: boolean }
-): string => {
-  if (keepsAccess) return ""
-  return isClosed === true
-    ? "\nthe new cluster refuses every client for now: like the old cluster, it requires an access file, and none exists yet. Start the node, then run `sealog access add` or `sealog access open` with --endpoint DIRECTORY/SOCKET"
-    : "\nthe new cluster has no access files; until you create one, every local user of a node's machine has full access"
-}
-
 const restore = Command.make(
   "restore",
   {
@@ -259,9 +247,10 @@ const restore = Command.make(
         authenticated,
         encrypted: result.isEncrypted,
         from: jsonOf(head),
+        ...RestoredAccess.jsonOf(result),
         ...(yield* SkipDamaged.report(result))
       },
-      text: `${directory} has ${keyCount} keys, restored from ${textOf(head)}${authenticated ? "" : `; ${unauthenticatedNote}`}\nthis is a new cluster, so restore on one node only: start ${nodeName} on this directory with \`sealog serve\`${kek}, then let the other nodes join with empty directories${accessNote(keepsAccess, result)}`
+      text: `${directory} has ${keyCount} keys, restored from ${textOf(head)}${authenticated ? "" : `; ${unauthenticatedNote}`}\nthis is a new cluster, so restore on one node only: start ${nodeName} on this directory with \`sealog serve\`${kek}, then let the other nodes join with empty directories${RestoredAccess.textOf(result)}`
     })
     yield* Warnings.print(SnapshotRestore.warningsOf(directory, result))
   })

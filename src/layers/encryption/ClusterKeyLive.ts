@@ -8,6 +8,7 @@
  */
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
+import type { DataKey } from "../../domain/encryption/DataKey.ts"
 import type { KeyId } from "../../domain/Ids.ts"
 import * as ClusterKeyId from "../../domain/members/ClusterKeyId.ts"
 import * as NodeKey from "../../domain/peer/NodeKey.ts"
@@ -18,6 +19,14 @@ import { Sidecar } from "../../services/engine/Sidecar.ts"
 
 const use = "sealog/clients"
 
+/** Returns the cluster key that belongs to a storage data key. */
+export function derive(dek: DataKey): NodeKey.PrivateKey {
+  const seed = dek.derived(use).material.export()
+  const key = NodeKey.ofSeed(seed)
+  seed.fill(0)
+  return key
+}
+
 const make = Effect.gen(function* () {
   const applied = yield* AppliedState
   const keystore = yield* Keystore
@@ -27,10 +36,9 @@ const make = Effect.gen(function* () {
   const deriveKey = (keyId: KeyId): NodeKey.PrivateKey | undefined => {
     const cached = derivedKeys.get(keyId)
     if (cached !== undefined) return cached
-    const seed = keystore.get(keyId)?.derived(use).material.export()
-    if (seed === undefined) return undefined
-    const key = NodeKey.ofSeed(seed)
-    seed.fill(0)
+    const dek = keystore.get(keyId)
+    if (dek === undefined) return undefined
+    const key = derive(dek)
     derivedKeys.set(keyId, key)
     return key
   }

@@ -50,8 +50,8 @@ import * as LocalSocket from "../socket/LocalSocket.ts"
 import * as Ballast from "../storage/Ballast.ts"
 import * as CrashProbe from "../storage/CrashProbe.ts"
 import * as DataDirectoryLock from "../storage/DataDirectoryLock.ts"
-import * as LmdbRemoval from "../storage/LmdbRemoval.ts"
 import * as LogEnvironmentLmdb from "../storage/LogEnvironmentLmdb.ts"
+import * as NewDataDirectory from "../storage/NewDataDirectory.ts"
 import * as StateEnvironmentLmdb from "../storage/StateEnvironmentLmdb.ts"
 import * as ProgressMeter from "./ProgressMeter.ts"
 import * as Rescue from "./Rescue.ts"
@@ -124,15 +124,16 @@ export class SurvivorDamaged extends ReadableError.Tagged("SurvivorDamaged")<{
 
 export const recover = Effect.fnUntraced(function* (options: Options) {
   const { directory, into, skipsDamaged = false } = options
-  yield* SnapshotRestore.requireUnused(into)
-  const copy = `${resolve(into)}.recovering-${process.pid}`
-  yield* removeAtEnd(copy)
-  yield* copyDirectory(directory, copy)
-  const restoration: Restoration = yield* Effect.gen(function* () {
-    const creating = ProgressMeter.during(`creating a new cluster from the data of ${directory}`)
-    if (!skipsDamaged) return yield* creating(restoreAll(options, copy))
-    return yield* creating(restoreRest(options, yield* rescue(copy)))
-  }).pipe(explainDamage(directory, !skipsDamaged), silently)
+  const build = Effect.fnUntraced(function* ({ draft, scratch: copy }: NewDataDirectory.Places) {
+    yield* copyDirectory(directory, copy)
+    const drafting = { ...options, into: draft }
+    return yield* Effect.gen(function* () {
+      const creating = ProgressMeter.during(`creating a new cluster from the data of ${directory}`)
+      if (!skipsDamaged) return yield* creating(restoreAll(drafting, copy))
+      return yield* creating(restoreRest(drafting, yield* rescue(copy)))
+    }).pipe(explainDamage(directory, !skipsDamaged), silently)
+  }, Effect.scoped)
+  const restoration: Restoration = yield* NewDataDirectory.fill(into, build)
   const { halt: cause, kept: position, survivor } = restoration
   const { nodeName } = survivor
   if (cause === undefined || position.index >= survivor.lastIndex)
@@ -169,7 +170,7 @@ const restoreAll = Effect.fnUntraced(function* (
     const position = (yield* AppliedState).position
     const bytes = yield* Effect.flatMap(SnapshotSaver, ({ saveOwn }) => saveOwn)
     const input = { name: directory, bytes, isRepeatable: false }
-    const created = yield* SnapshotRestore.restore({
+    const created = yield* SnapshotRestore.restoreDraft({
       input,
       directory: into,
       nodeName,
@@ -235,7 +236,7 @@ const restoreRest = Effect.fnUntraced(function* (
       ...log?.survivor,
       commitIndex: Position.larger(rescued.appliedIndex, log?.survivor.commitIndex ?? index)
     }
-    const created = yield* SnapshotRestore.restore({
+    const created = yield* SnapshotRestore.restoreDraft({
       input: { name: directory, bytes, isRepeatable: false },
       authentication: { allowsUnauthenticated: true },
       directory: into,
@@ -260,7 +261,6 @@ const restoreRest = Effect.fnUntraced(function* (
 const replayFromStart = Effect.fnUntraced(
   function* ({ directory: source, generation }: Rescue.Place) {
     const directory = `${source}-log`
-    yield* removeAtEnd(directory)
     const filter = (path: string) => dirname(path) !== resolve(source, "state")
     yield* Effect.uninterruptible(
       Effect.promise(() => cp(source, directory, { recursive: true, filter }))
@@ -271,9 +271,6 @@ const replayFromStart = Effect.fnUntraced(
   },
   Effect.catchCause(() => Effect.undefined)
 )
-
-const removeAtEnd = (path: string) =>
-  Effect.addFinalizer(() => Effect.orDie(LmdbRemoval.remove(path)))
 
 const replayIn = Effect.fnUntraced(function* (directory: string, doubts?: RetryDoubts) {
   const { nodeName } = yield* Effect.provide(takenForCommitted, Node.storesOffline({ directory }))

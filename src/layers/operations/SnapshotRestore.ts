@@ -2,16 +2,15 @@
  * Creates the data directory of a new cluster from a snapshot file (SPEC §16). The node that uses this
  * directory is the only member at first. Other nodes join with empty directories.
  *
- * The directory appears only when it is complete. The new cluster has a new id, so members of the old
+ * No node starts on the directory until it is complete. The new cluster has a new id, so members of the old
  * cluster never mistake it for their own. Proof: `test/e2e/Snapshot.test.ts`.
  */
 
-import { randomBytes } from "node:crypto"
-import { existsSync, readdirSync, renameSync, rmSync } from "node:fs"
-import { dirname, resolve } from "node:path"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Stream from "effect/Stream"
+import type { ReplicatedState } from "../../domain/apply/ReplicatedState.ts"
+import type { KeySlot } from "../../domain/encryption/KeySlot.ts"
 import type { WrappedKey } from "../../domain/encryption/SidecarState.ts"
 import type {
   ClusterId,
@@ -27,7 +26,8 @@ import * as RowCheck from "../../domain/integrity/RowCheck.ts"
 import type { LostKeys } from "../../domain/kv/LostKeys.ts"
 import * as Value from "../../domain/kv/Value.ts"
 import * as Level from "../../domain/level/Level.ts"
-import * as ReadableError from "../../domain/ReadableError.ts"
+import * as ClusterKeyId from "../../domain/members/ClusterKeyId.ts"
+import * as NodeKey from "../../domain/peer/NodeKey.ts"
 import * as CopyCheck from "../../domain/snapshot/CopyCheck.ts"
 import { SnapshotCorrupted } from "../../domain/snapshot/Errors.ts"
 import { RestoredRows } from "../../domain/snapshot/RestoredRows.ts"
@@ -35,7 +35,6 @@ import * as SnapshotCheck from "../../domain/snapshot/SnapshotCheck.ts"
 import type { Head } from "../../domain/snapshot/SnapshotFile.ts"
 import * as SnapshotState from "../../domain/snapshot/SnapshotState.ts"
 import type { TableRow } from "../../domain/snapshot/SnapshotStream.ts"
-import { DataDirectoryFailure } from "../../domain/state/Errors.ts"
 import { LevelLimit } from "../../services/administration/LevelLimit.ts"
 import type { KekProvider } from "../../services/encryption/KekProvider.ts"
 import { Keystore } from "../../services/encryption/Keystore.ts"
@@ -44,14 +43,15 @@ import { LocalStore } from "../../services/storage/LocalStore.ts"
 import { RaftLogStore } from "../../services/storage/RaftLogStore.ts"
 import { type Staging, StateStore } from "../../services/storage/StateStore.ts"
 import * as OptionArguments from "../decorators/OptionArguments.ts"
+import * as ClusterKeyLive from "../encryption/ClusterKeyLive.ts"
 import * as KeystoreLive from "../encryption/KeystoreLive.ts"
 import * as CsprngNode from "../node/CsprngNode.ts"
 import * as Node from "../node/Node.ts"
 import * as NodeConfigLive from "../node/NodeConfigLive.ts"
 import * as NodeOptions from "../node/NodeOptions.ts"
 import * as FirstNodeKey from "../storage/FirstNodeKey.ts"
-import * as LmdbFile from "../storage/LmdbFile.ts"
-import * as LmdbRemoval from "../storage/LmdbRemoval.ts"
+import * as NewDataDirectory from "../storage/NewDataDirectory.ts"
+import * as FingerprintChange from "./FingerprintChange.ts"
 import * as InputFile from "./InputFile.ts"
 import * as Procedure from "./Procedure.ts"
 import * as SnapshotReading from "./SnapshotReading.ts"
@@ -89,38 +89,17 @@ export type Restored = {
    * snapshot. The snapshot file itself can be encrypted all the same.
    */
   readonly isEncrypted?: boolean
+  /** The slots whose KEKs open the new cluster. A slot that was removed after the snapshot is back. */
+  readonly slots?: ReadonlyArray<KeySlot>
+  /** With `keepsAccess`: the clients that have access, even if they were removed after the snapshot. */
+  readonly clients?: ReadonlyArray<string>
+  /** The new cluster's fingerprint, if it differs from the snapshot's. */
+  readonly fingerprint?: string
   /** With `skipsDamaged`: the keys that were left out. */
   readonly lost?: ReadonlyArray<LostKeys>
   /** With `skipsDamaged`: the leases whose time to live was lost. They now have the longest time. */
   readonly damagedLeases?: ReadonlyArray<LeaseId>
 }
-
-/** The target directory of a restore is not empty. A restore never overwrites anything. */
-export class DirectoryInUse extends ReadableError.Tagged("DirectoryInUse")<{
-  readonly directory: string
-}> {
-  override get message() {
-    return `${this.directory} is not empty, and a restore overwrites nothing; choose another directory`
-  }
-}
-
-const attempt = <A>(directory: string, operation: string, work: () => A) =>
-  Effect.try({
-    try: work,
-    catch: (cause) => new DataDirectoryFailure({ directory, operation, cause })
-  })
-
-export const requireUnused: (
-  directory: string
-) => Effect.Effect<void, DataDirectoryFailure | DirectoryInUse> = Effect.fnUntraced(function* (
-  directory: string
-) {
-  const hasFiles = yield* attempt(directory, "check that it is empty", () => {
-    if (directory === "") throw new Error("the path is empty")
-    return existsSync(directory) && readdirSync(directory).length > 0
-  })
-  if (hasFiles) return yield* new DirectoryInUse({ directory })
-})
 
 /** A progress event of {@link restoreSnapshot}: either a step begins, or more bytes have been read. */
 export type Event = Procedure.Step<"copy" | "check" | "install"> | InputFile.Read
@@ -141,7 +120,7 @@ export const make = (
 export interface ProgramOptions {
   /** A snapshot file, or a stream of its bytes such as `ClusterOperations.snapshotSave`. */
   readonly from: InputFile.Source
-  /** The data directory to create. It must be empty or absent. */
+  /** The data directory to create. It must be empty or absent, and may be a mount point or a link. */
   readonly directory: string
   /** The name of the new cluster's first member. Start the node with this name. */
   readonly nodeName: NodeName
@@ -209,44 +188,41 @@ const fromProgram = ({
     )
   )
 
-/** Returns one warning if the restored or recovered store is not encrypted. */
-export const warningsOf = (directory: string, { isEncrypted }: Restored): ReadonlyArray<string> =>
-  isEncrypted === false
+/** Returns the warnings about a restored or recovered store. */
+export const warningsOf = (
+  directory: string,
+  { fingerprint, isEncrypted, slots }: Restored
+): ReadonlyArray<string> => [
+  ...(isEncrypted === false
     ? [
         `the store in ${directory} is not encrypted: its data come from a cluster that had not finished an encryption, so values and new writes can lie on disk in plaintext. To encrypt it, start the node with a KEK, and run \`sealog encryption enable\`, or \`encryptEverything\` in a program`
       ]
-    : []
+    : []),
+  ...(fingerprint === undefined ? [] : FingerprintChange.warningsOf(slots, fingerprint))
+]
 
 type Report = Procedure.Report<Event>
 const ignoreEvents: Report = () => Effect.void
 
-/** Restores into a temporary directory, and renames that directory once it is complete. */
+/** Restores into an empty or absent directory. */
 export const restore = Effect.fnUntraced(function* (
   options: Options,
   report: Report = ignoreEvents
 ) {
-  const { directory } = options
   yield* NodeOptions.checkName(options)
-  yield* requireUnused(directory)
-  // `resolve` strips a trailing slash, which would otherwise put the temporary directory inside the target.
-  const target = resolve(directory)
-  // The random suffix lets one process run several restores at once.
-  const temporary = `${target}.restoring-${process.pid}-${randomBytes(4).toString("hex")}`
-  const moveIntoPlace = attempt(directory, "move the restored files into place", () => {
-    if (existsSync(target)) rmSync(target, { recursive: true })
-    renameSync(temporary, target)
-    LmdbFile.syncDirectory(dirname(target))
-  })
-  return yield* restoreHere(options, FirstNodeKey.createIn(temporary), report).pipe(
-    // Build fresh layers. The calling program may run its own node, whose keystore and stores must not be
-    // reused here.
-    Effect.provide(partsIn(temporary), { local: true }),
-    Effect.scoped,
-    // Check the directory again, because a node or another restore may have filled it meanwhile.
-    Effect.tap(() => Effect.andThen(requireUnused(directory), moveIntoPlace)),
-    Effect.onError(() => Effect.orDie(LmdbRemoval.remove(temporary)))
+  return yield* NewDataDirectory.fill(options.directory, ({ draft }) =>
+    restoreDraft({ ...options, directory: draft }, report)
   )
 })
+
+/** Restores into the draft of a `NewDataDirectory`. */
+export const restoreDraft = (options: Options, report: Report = ignoreEvents) =>
+  restoreHere(options, FirstNodeKey.createIn(options.directory), report).pipe(
+    // Build fresh layers. The calling program may run its own node, whose keystore and stores must not be
+    // reused here.
+    Effect.provide(partsIn(options.directory), { local: true }),
+    Effect.scoped
+  )
 
 const partsIn = (directory: string) =>
   KeystoreLive.layer.pipe(
@@ -310,7 +286,7 @@ export const restoreHere = Effect.fnUntraced(function* (
         yield* staging.write(soundRows)
       })
   })
-  const { isClosed, level } = yield* begin
+  const { access, level } = yield* begin
   if (salvage !== undefined) yield* staging.write(salvage.end(Node.groupId))
   staging.begunAt(of.ceiling)
   yield* report({ _tag: "Step", step: "check" })
@@ -323,7 +299,7 @@ export const restoreHere = Effect.fnUntraced(function* (
     ? { lost: salvage.lost, damagedLeases: salvage.damagedLeases }
     : {}
   const isEncrypted = of.cutover !== 0 && !hasPlaintext
-  return { ...origin, keyCount, clusterId, isClosed, isEncrypted, ...losses } satisfies Restored
+  return { ...origin, keyCount, clusterId, ...access, isEncrypted, ...losses } satisfies Restored
 })
 
 /** Unwraps the old cluster's storage keys, with which the rows are verified. */
@@ -336,7 +312,7 @@ const readingOf = Effect.fnUntraced(function* (snapshot: SnapshotState.SnapshotS
   return CopyCheck.readingOf(old, keystore.get)
 })
 
-/** Writes the cluster's metadata, which precedes the key-value rows. Returns the new cluster's members. */
+/** Writes the new cluster's metadata, which precedes the key-value rows. Returns its level and access. */
 const writeState = Effect.fnUntraced(function* (
   staging: Staging,
   snapshot: SnapshotState.SnapshotState,
@@ -358,8 +334,27 @@ const writeState = Effect.fnUntraced(function* (
   }
   const rows: ReadonlyArray<TableRow> = SnapshotState.rowsOf(state)
   yield* staging.write(rows)
-  return state.members
+  return { level: state.members.level, access: accessOf(old, state, yield* Keystore) }
 })
+
+type Access = Pick<Restored, "clients" | "fingerprint" | "isClosed" | "slots">
+
+function accessOf(
+  old: ReplicatedState,
+  { members, sidecar }: ReplicatedState,
+  keystore: Keystore["Service"]
+): Access {
+  const activeKey = sidecar.keys.find(({ id }) => id === sidecar.active.storage)
+  const keyId = ClusterKeyId.clusterKeyIdOf(members, sidecar)
+  const isKept = keyId === ClusterKeyId.clusterKeyIdOf(old.members, old.sidecar)
+  const newKey = keyId === undefined || isKept ? undefined : keystore.get(keyId)
+  return {
+    isClosed: members.isClosed,
+    slots: (activeKey && keystore.slots?.of(activeKey.wrapped).slots) ?? [],
+    clients: [...members.access.values()].map(({ name }) => name),
+    ...(newKey && { fingerprint: NodeKey.pinOf(ClusterKeyLive.derive(newKey)) })
+  }
+}
 
 /**
  * Generates new active data keys, so that the old cluster's data keys cannot decrypt new data. The KEKs that

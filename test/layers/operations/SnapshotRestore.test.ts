@@ -71,17 +71,20 @@ describe("restoreSnapshot", () => {
   )
 
   it.live(
-    "fails with DirectoryInUse if another restore fills the target directory while it runs",
+    "fails with DirectoryInUse if another restore is filling the target directory, and lets that restore finish",
     () =>
       Effect.gen(function* () {
         const { options, parent } = yield* setUp
-        const other = Effect.asVoid(Effect.orDie(runProcedure(restoreSnapshot(options))))
-        const failure = yield* Effect.flip(
-          runProcedure(restoreSnapshot(options), (event) =>
-            nameOf(event) === "check" ? other : Effect.void
-          )
+        const failures: Array<unknown> = []
+        const other = Effect.map(
+          Effect.orDie(Effect.flip(runProcedure(restoreSnapshot(options)))),
+          (failure) => void failures.push(failure)
         )
-        expect(failure._tag).toBe("DirectoryInUse")
+        const { keyCount } = yield* runProcedure(restoreSnapshot(options), (event) =>
+          nameOf(event) === "check" ? other : Effect.void
+        )
+        expect(failures).toMatchObject([{ _tag: "DirectoryInUse", isLocked: true }])
+        expect(keyCount).toBe(1)
         expect(readdirSync(parent)).toEqual(["data"])
       }).pipe(Effect.provide(kek))
   )

@@ -1,0 +1,33 @@
+/**
+ * Says which KEKs and clients can use the cluster that `snapshot restore` or `recover` has created. The data
+ * come from an earlier time, so a slot or a client that was removed since then is back (SPEC §16).
+ *
+ * Proof: `test/layers/command/RestoredAccess.test.ts`.
+ */
+import type { Restored } from "../operations/SnapshotRestore.ts"
+
+/** Returns the fields for the command's JSON. */
+export const jsonOf = ({ clients, fingerprint, slots = [] }: Restored): object => ({
+  slots: slots.map(({ name }) => name),
+  clients,
+  fingerprint
+})
+
+/** Returns the closing lines of the command's text, each after a line break. */
+export const textOf = (restored: Restored): string =>
+  `${slotsText(restored)}${clientsText(restored)}`
+
+function slotsText({ slots = [] }: Restored): string {
+  if (slots.length === 0) return ""
+  const names = slots.map(({ kind, name }) => (kind === "node" ? name : `${name} (recovery key)`))
+  return `\nthe KEKs of these slots open the new cluster: ${names.join(", ")}. If a KEK was removed after these data were saved, it is back; remove it again with \`sealog encryption slot remove\` or \`rotate-kek\``
+}
+
+function clientsText({ clients = [], isClosed }: Restored): string {
+  if (clients.length > 0) {
+    return `\nthese clients have access: ${clients.join(", ")}. If a client was removed after these data were saved, it is back; remove it again with \`sealog access remove\``
+  }
+  return isClosed === true
+    ? "\nthe new cluster refuses every client for now: like the old cluster, it requires an access file, and none exists yet. Start the node, then run `sealog access add` or `sealog access open` with --endpoint DIRECTORY/SOCKET"
+    : "\nthe new cluster has no access files; until you create one, every local user of a node's machine has full access"
+}
