@@ -4,13 +4,14 @@ import { existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
 import { assert, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
+import * as Fiber from "effect/Fiber"
 import * as Layer from "effect/Layer"
 import { answered } from "../../scripts/processes/Asking.ts"
 import { keptPorts } from "../../scripts/processes/KeptPort.ts"
 import * as SealogClient from "../../src/layers/client/SealogClient.ts"
 import * as Browser from "../support/Browser.ts"
 import * as Process from "../support/ProcessSealog.ts"
-import { askAt, servedGateway } from "../support/ServedGateway.ts"
+import { askAt, servedGateway, token as shopToken } from "../support/ServedGateway.ts"
 import { servedNode } from "../support/ServedNode.ts"
 
 const nginx = "/usr/sbin/nginx"
@@ -19,8 +20,11 @@ const missing = hasNginx ? Browser.missing : "there is no nginx here; install ng
 const hostName = "api.example"
 const urlOf = (port: number) => `http://127.0.0.1:${port}`
 
+const manual = readFileSync(join(import.meta.dirname, "../../docs/operate/http.md"), "utf8")
+const [location, upstream] = [...manual.matchAll(/```nginx\n([^`]+)```/g)].map(([, text]) => text!)
+
 /** Starts nginx with one server for each text of directives, and returns their ports. */
-const proxied = Effect.fnUntraced(function* (servers: ReadonlyArray<string>) {
+const proxied = Effect.fnUntraced(function* (servers: ReadonlyArray<string>, upstreams = "") {
   const folder = yield* Process.temporaryDirectory
   const ports = yield* keptPorts(servers.length)
   mkdirSync(join(folder, "tmp"))
@@ -34,7 +38,7 @@ const proxied = Effect.fnUntraced(function* (servers: ReadonlyArray<string>) {
   writeFileSync(
     join(folder, "conf"),
     `daemon off; pid ${folder}/pid; ${user} events {} http { access_log off; ${paths}
-    ${blocks.join(" ")} }`
+    ${upstreams} ${blocks.join(" ")} }`
   )
   const line = ["-p", folder, "-e", join(folder, "error"), "-c", join(folder, "conf")]
   yield* Effect.acquireRelease(
@@ -59,8 +63,7 @@ it.live(
       const { address } = yield* servedNode
       const client = yield* Layer.build(SealogClient.layer({ endpoints: [address] }))
       const { ask, url } = yield* Effect.provideContext(servedGateway(), client)
-      const manual = readFileSync(join(import.meta.dirname, "../../docs/operate/http.md"), "utf8")
-      const block = /```nginx\n([^`]+)```/.exec(manual)![1]!.replace("http://127.0.0.1:7080", url)
+      const block = location!.replace("http://127.0.0.1:7080", url)
       const gzip = "gzip on; gzip_types application/json;"
       const ports = yield* proxied([
         `${gzip} ${block}`,
@@ -84,6 +87,80 @@ it.live(
         ["a//b", "no-store", 200, undefined],
         ["c/b", "no-store", 412, expect.stringContaining("weak tag")]
       ])
+    })
+)
+
+it.live(
+  "two gateways behind the manual's nginx restart in turn, and each increment counts once",
+  (context) =>
+    Effect.gen(function* () {
+      context.skip(!hasNginx, "there is no nginx here; install nginx")
+      const { address } = yield* servedNode
+      const tokens = join(yield* Process.temporaryDirectory, "tokens")
+      writeFileSync(tokens, `shop ${shopToken}`, { mode: 0o600 })
+      const ports = yield* keptPorts(2)
+      const flags = ["--endpoint", address, "--tokens", tokens, "--host-name", "gateways"]
+      const start = (port: number) =>
+        Effect.tap(
+          Process.start(["http", ...flags, "--listen", `127.0.0.1:${port}`]),
+          ({ firstLine }) => firstLine
+        )
+      const gateways = yield* Effect.forEach(ports, start)
+      const [port] = yield* proxied(
+        [location!.replace("http://127.0.0.1:7080", "http://gateways")],
+        upstream!.replace(/:708([01])/g, (_, at) => `:${ports[at]}`)
+      )
+      const ask = askAt(port!)
+      const { body } = yield* Effect.promise(() => ask("GET /openapi.json"))
+      expect(body.servers).toEqual([{ url: urlOf(port!) }])
+
+      // Each counter has one writer, so only a repeated write can fail its condition.
+      const counters = Array.from({ length: 8 }, (_, at) => ({
+        path: `/v1/keys/${at}`,
+        count: 0,
+        unknownCount: 0
+      }))
+      let isRunning = true
+      const increment = async (counter: (typeof counters)[number]) => {
+        await ask(`PUT ${counter.path}`, { value: "0" })
+        while (isRunning) {
+          const read = await ask(`GET ${counter.path}`)
+          // Only a very slow machine reaches the gateway's time limit.
+          if (read.status === 503) continue
+          const value = String(Number(read.body.value) + 1)
+          const { status } = await ask(
+            `PUT ${counter.path}`,
+            { value },
+            { "if-match": read.headers.etag! }
+          )
+          expect([200, 502, 503, 504]).toContain(status)
+          if (status === 200) counter.count++
+          if (status === 504) counter.unknownCount++
+        }
+      }
+      const writers = yield* Effect.forkChild(
+        Effect.promise(() => Promise.all(counters.map(increment)))
+      )
+      const progress = Effect.suspend(() => {
+        const before = counters.map(({ count }) => count)
+        return answered(
+          Effect.sync(() => counters.every(({ count }, at) => count > before[at]! + 2) || undefined)
+        )
+      })
+      const restarts = Effect.gen(function* () {
+        for (const at of [0, 1, 0, 1, 0]) {
+          yield* progress
+          yield* Process.stop(gateways[at]!, "SIGTERM")
+          gateways[at] = yield* start(ports[at]!)
+        }
+        isRunning = false
+      })
+      yield* Effect.all([restarts, Fiber.join(writers)], { concurrency: 2 })
+      for (const { count, path, unknownCount } of counters) {
+        const stored = Number((yield* Effect.promise(() => ask(`GET ${path}`))).body.value)
+        expect(stored).toBeGreaterThanOrEqual(count)
+        expect(stored).toBeLessThanOrEqual(count + unknownCount)
+      }
     })
 )
 

@@ -4,7 +4,7 @@ import * as Effect from "effect/Effect"
 import * as KvHttpServer from "../../src/layers/http/KvHttpServer.ts"
 import * as Tokens from "../../src/layers/http/Tokens.ts"
 
-const token = "a-token-of-one-program"
+export const token = "a-token-of-one-program"
 
 export interface Reply {
   readonly status: number

@@ -18,9 +18,11 @@ import * as JsonBytes from "../../domain/kv/JsonBytes.ts"
 import { KvStore } from "../../services/requests/KvStore.ts"
 import * as HttpMethods from "../socket/HttpMethods.ts"
 import * as Callers from "./Callers.ts"
+import * as Drain from "./Drain.ts"
 import * as KvHttpApi from "./KvHttpApi.ts"
 import * as KvHttpHandlers from "./KvHttpHandlers.ts"
 import * as LoopbackServer from "./LoopbackServer.ts"
+import * as OpenApiDocument from "./OpenApiDocument.ts"
 import * as RequestGuard from "./RequestGuard.ts"
 import * as RequestUrl from "./RequestUrl.ts"
 import * as ShortWay from "./ShortWay.ts"
@@ -114,25 +116,29 @@ export interface Options extends KvHttpHandlers.Options {
   readonly hostNames: ReadonlyArray<string>
 }
 
-/** Serves until the scope closes. Returns the bound address. */
+/** Serves until the scope closes, and then answers the requests in flight. Returns the bound address. */
 export const serve = Effect.fnUntraced(function* (options: Options) {
   const { hostNames, listen, needsTicketScope, tokens } = options
   const callers = Callers.make(tokens)
+  const drain = Drain.make()
   const shortWay = ShortWay.make(yield* KvStore, callers)
   return yield* LoopbackServer.serve(
     listen,
-    Layer.merge(
-      HttpApiBuilder.layer(KvHttpApi.api, { openapiPath: "/openapi.json" }).pipe(
-        Layer.provide(KvHttpHandlers.layer({ needsTicketScope })),
+    Layer.mergeAll(
+      HttpApiBuilder.layer(KvHttpApi.api).pipe(
+        Layer.provide(KvHttpHandlers.layer({ needsTicketScope }, drain)),
         Layer.provide([Callers.layer(callers), RequestGuard.layer, validation]),
         Layer.provide(Tickets.layer)
       ),
+      OpenApiDocument.layer,
       HttpMethods.others(KvHttpApi.routes)
     ),
     {
       bodyBytesMax: RequestGuard.bodyBytesMax,
+      remoteAdvice: "use a TLS proxy for remote clients",
+      drain: drain.run,
       hostNames,
-      middleware: (router) => checkingUrls(completingResponses(shortWay(router)))
+      middleware: (router) => checkingUrls(completingResponses(drain.admitting(shortWay(router))))
     }
   )
 })

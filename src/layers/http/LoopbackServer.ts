@@ -26,12 +26,18 @@ import * as HttpConnections from "../socket/HttpConnections.ts"
 import * as HttpHost from "../socket/HttpHost.ts"
 
 export const connectionsMax = 1_024
+/**
+ * A request that meets the close of an idle connection fails, so the proxy must close first. By default,
+ * nginx does so after 60 s, Traefik after 90 s, and Caddy after 120 s.
+ */
+const idleMillisMax = 130_000
 
 export class ListenBeyondMachine extends Data.TaggedError("ListenBeyondMachine")<{
   readonly listen: string
+  readonly remoteAdvice: string
 }> {
   override get message() {
-    return `${this.listen} can be reached from other machines, but this server has no TLS. Listen on 127.0.0.1 instead, and use a TLS proxy for remote clients`
+    return `${this.listen} can be reached from other machines, but this server has no TLS. Listen on 127.0.0.1 instead, and ${this.remoteAdvice}`
   }
 }
 
@@ -97,8 +103,16 @@ function explainUnreadable(server: Server): void {
   })
 }
 
+export interface Listener extends Pick<HttpConnections.Tracker, "connections"> {
+  readonly server: Server
+}
+
 export interface Options {
   readonly bodyBytesMax: number
+  /** How to reach this server from another machine. It ends the refusal of a public address. */
+  readonly remoteAdvice: string
+  /** Runs when the scope closes, before the connections are cut. */
+  readonly drain?: (listener: Listener) => Effect.Effect<void>
   /** Extra host names to accept in the `Host` header, for use behind a proxy. The default is none. */
   readonly hostNames?: ReadonlyArray<string>
   /** Wraps the router. It gets only the requests whose `Host` is accepted. */
@@ -109,14 +123,16 @@ export interface Options {
 export const serve = Effect.fnUntraced(function* <E, R>(
   listen: Endpoint.Endpoint,
   routes: Layer.Layer<never, E, R>,
-  { bodyBytesMax, hostNames = [], middleware = (router) => router }: Options
+  { bodyBytesMax, drain, hostNames = [], middleware = (router) => router, remoteAdvice }: Options
 ) {
   if (!Endpoint.isLoopback(listen)) {
-    return yield* new ListenBeyondMachine({ listen: Endpoint.format(listen) })
+    return yield* new ListenBeyondMachine({ listen: Endpoint.format(listen), remoteAdvice })
   }
   const { host, port } = Endpoint.toBind(listen)
-  const server = createServer(HttpConnections.timeouts)
-  HttpConnections.limit(server, { countMax: connectionsMax, answersAtOnce: false })
+  const server = createServer({ ...HttpConnections.timeouts, keepAliveTimeout: idleMillisMax })
+  const limits = { countMax: connectionsMax, answersAtOnce: false }
+  const { connections, noteRequest } = HttpConnections.limit(server, limits)
+  server.on("checkContinue", noteRequest)
   explainUnreadable(server)
   const beforeRouting = HttpRouter.middleware(
     (router) => hostCheck(hostNames)(callerTrace(middleware(router))),
@@ -141,8 +157,10 @@ export const serve = Effect.fnUntraced(function* <E, R>(
     Effect.provideService(HttpIncomingMessage.MaxBodySize, ByteSize.bytes(bodyBytesMax)),
     Effect.provideContext(listening)
   )
+  // Some clients offer HTTP/2 with `Upgrade`. Without a listener, Node treats such a request like any other.
+  server.removeAllListeners("upgrade")
   yield* Effect.addFinalizer(() =>
-    Effect.sync(() => {
+    Effect.map(drain?.({ connections, server }) ?? Effect.void, () => {
       server.close()
       server.closeAllConnections()
     })

@@ -16,7 +16,7 @@ import * as Tokens from "./Tokens.ts"
 
 export const lifeSeconds = 60
 /** The maximum number of tickets per token. At the limit, a new ticket replaces the token's oldest ticket. */
-export const countMax = 64
+export const countMax = 256
 
 /** The keys that the holder of a ticket may watch, and the lowest revision. */
 export interface Scope {

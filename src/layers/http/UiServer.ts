@@ -180,7 +180,11 @@ export const serve = Effect.fnUntraced(function* <E>(options: Options<E>) {
       ),
       ...pages
     ),
-    { bodyBytesMax }
+    // A browser behind a TLS proxy sends an `Origin` that this server refuses.
+    {
+      bodyBytesMax,
+      remoteAdvice: "run `sealog ui` on your browser's machine, or forward the port with `ssh -L`"
+    }
   )
   yield* invite
 })

@@ -42,24 +42,31 @@ export interface Limits {
   readonly answersAtOnce: boolean
 }
 
-interface Connection {
+export interface Connection {
   readonly socket: Socket
-  /** The number of requests that are not answered yet. */
-  requestCount: number
+  /** The responses that have not left yet, in the order of their requests. */
+  readonly responses: Set<ServerResponse>
+}
+
+export interface Tracker {
+  /** Returns the open connections. */
+  readonly connections: () => ReadonlyArray<Connection>
+  /** Marks a connection as busy. A server that handles `checkContinue` must call it for that event too. */
+  readonly noteRequest: (request: IncomingMessage, response: ServerResponse) => void
 }
 
 /** Identifies a connection by its remote address, which is the same for a TCP socket and its TLS wrapper. */
 const nameOf = ({ remoteAddress, remotePort }: Socket): string => `${remoteAddress} ${remotePort}`
 
 /** Installs the limit. Call it before the server starts to listen. */
-export function limit(server: Server, { answersAtOnce, countMax }: Limits): void {
+export function limit(server: Server, { answersAtOnce, countMax }: Limits): Tracker {
   /** The connections are ordered by idle time, longest first. */
   const connections = new Map<string, Connection>()
 
   const makeRoom = () => {
     if (connections.size < countMax) return true
     const all = [...connections.values()]
-    const oldest = all.find(({ requestCount }) => requestCount === 0) ?? (answersAtOnce && all[0])
+    const oldest = all.find(({ responses }) => responses.size === 0) ?? (answersAtOnce && all[0])
     if (!oldest) return false
     connections.delete(nameOf(oldest.socket))
     oldest.socket.destroy()
@@ -72,22 +79,24 @@ export function limit(server: Server, { answersAtOnce, countMax }: Limits): void
       return
     }
     const name = nameOf(socket)
-    const connection = { socket, requestCount: 0 }
+    const connection = { socket, responses: new Set<ServerResponse>() }
     connections.set(name, connection)
     socket.once("close", () => {
       if (connections.get(name) === connection) connections.delete(name)
     })
   })
-  server.prependListener("request", ({ socket }: IncomingMessage, response: ServerResponse) => {
+  const noteRequest: Tracker["noteRequest"] = ({ socket }, response) => {
     const name = nameOf(socket)
     const connection = connections.get(name)
     if (connection === undefined) return
-    connection.requestCount += 1
+    connection.responses.add(response)
     response.once("close", () => {
-      connection.requestCount -= 1
+      connection.responses.delete(response)
       if (connections.get(name) !== connection) return
       connections.delete(name)
       connections.set(name, connection)
     })
-  })
+  }
+  server.prependListener("request", noteRequest)
+  return { connections: () => [...connections.values()], noteRequest }
 }

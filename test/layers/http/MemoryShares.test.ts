@@ -132,10 +132,10 @@ it.effect.each([
       expect(yield* statusFor(other)).toBe(200)
       socket.destroy()
       callCount = 0
-      connect(port, host)
-        .on("error", () => {})
-        .write(request.repeat(countMax))
+      const next = connect(port, host).on("error", () => {})
+      next.write(request.repeat(countMax))
       yield* until(() => callCount === countMax)
+      next.destroy()
     })
 )
 

@@ -15,6 +15,7 @@ import * as HttpRouter from "effect/http/HttpRouter"
 import * as Layer from "effect/Layer"
 import * as Queue from "effect/Queue"
 import * as Scope from "effect/Scope"
+import * as TestClock from "effect/testing/TestClock"
 import * as MemoryShares from "../../../src/layers/http/MemoryShares.ts"
 import * as Tokens from "../../../src/layers/http/Tokens.ts"
 import { KvStore } from "../../../src/services/requests/KvStore.ts"
@@ -201,7 +202,7 @@ describe.each([
     )
   )
 
-  it.live("ends when its client disconnects, and when the gateway stops", () =>
+  it.effect("ends when its client disconnects, and when a stop reaches its time limit", () =>
     Effect.gen(function* () {
       const scope = yield* Scope.fork(yield* Effect.scope)
       const { late, port } = yield* Scope.provide(served, scope)
@@ -215,9 +216,11 @@ describe.each([
         replies.push(send(port, request, way).reply)
         expect(yield* Queue.take(late)).toBe(`${way} began`)
       }
-      yield* Scope.close(scope, Exit.void)
+      yield* Effect.forkChild(Scope.close(scope, Exit.void), { startImmediately: true })
+      yield* TestClock.adjust("5 seconds")
       expect((yield* Queue.takeN(late, 2)).toSorted()).toEqual(["routed ended", "short ended"])
-      expect(yield* Effect.promise(() => Promise.all(replies))).toEqual(["", ""])
+      const [short, routed] = yield* Effect.promise(() => Promise.all(replies))
+      expect([statusOf(short!), routed]).toEqual([table === tables.get ? 503 : 504, short])
     })
   )
 })
@@ -226,7 +229,7 @@ it.live("both ways use one share of a token, and count each request once", () =>
   Effect.gen(function* () {
     const { late, port } = yield* served
     const held = requestWith(tables.get, { path: "/v1/keys/late" })
-    for (let at = 0; at < 255; at++) send(port, held, ways[at % 2]!)
+    const sockets = Array.from({ length: 255 }, (_, at) => send(port, held, ways[at % 2]!).socket)
     for (let at = 0; at < 255; at++) yield* Queue.take(late)
     const replyTo = (request: Request, way: Way) =>
       Effect.promise(() => send(port, request, way).reply)
@@ -234,7 +237,8 @@ it.live("both ways use one share of a token, and count each request once", () =>
     expect(statusOf(yield* replyTo(requestWith(tables.put, { body: "{" }), "short"))).toBe(400)
     // The gateway asks for a body only after it has counted the request.
     const stalled = requestWith(tables.put, { delivery: "stalled", header: "Expect: 100-continue" })
-    yield* Effect.promise(() => once(send(port, stalled, "short").socket, "data"))
+    sockets.push(send(port, stalled, "short").socket)
+    yield* Effect.promise(() => once(sockets.at(-1)!, "data"))
     for (const table of [tables.get, tables.put]) {
       const reply = yield* replyTo(requestWith(table, {}), "short")
       expect(reply).toMatch(/^HTTP\/1.1 503.*retry-after.*256 concurrent requests/s)
@@ -242,5 +246,6 @@ it.live("both ways use one share of a token, and count each request once", () =>
     }
     const other = requestWith(tables.get, { token: `Authorization: Bearer ${reader}` })
     expect(statusOf(yield* replyTo(other, "short"))).toBe(200)
+    for (const socket of sockets) socket.destroy()
   })
 )

@@ -19,7 +19,7 @@ it.effect(
       yield* TestClock.adjust("1 second")
       expect([find(ticket), find(later)]).toEqual([undefined, other])
 
-      const tickets = Array.from({ length: HttpTickets.countMax + 1 }, () => issue(one!).ticket)
+      const tickets = Array.from({ length: 257 }, () => issue(one!).ticket)
       expect([find(tickets[0]!), find(tickets[1]!), find(later)]).toEqual([undefined, one, other])
     }).pipe(Effect.provide(HttpTickets.layer))
 )
