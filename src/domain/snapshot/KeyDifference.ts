@@ -19,7 +19,7 @@ export interface Counts {
   readonly changed: number
   /** Only the store has the key. */
   readonly added: number
-  /** A client wrote or deleted the key during the restore, so the key was skipped. */
+  /** A client changed the key during the restore, so the key was skipped. */
   readonly conflict: number
   /** The key has a lease in the snapshot or in the store, so it was skipped. */
   readonly leased: number

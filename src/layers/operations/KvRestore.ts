@@ -85,6 +85,9 @@ const restore = Effect.fnUntraced(function* (options: Options, report: Report) {
   const { authentication, dryRun, otherCluster, overwrite } = options
   const span = yield* spanOf(options, report)
   const store = yield* KvStore
+  // This read is linearizable, and precedes the slow work: loading the KEK, and checking the file.
+  const overwritesThrough =
+    overwrite && !dryRun ? (yield* store.range({ span: Span.empty, limit: 1 })).revision : undefined
   const identity = store.identity && (yield* store.identity)
   const isOwn = ({ clusterId }: Head) => clusterId === identity?.clusterId
   const accept = (head: Head) =>
@@ -108,7 +111,7 @@ const restore = Effect.fnUntraced(function* (options: Options, report: Report) {
       needsWarning = false
       yield* report({ _tag: "Warning", message: plaintextWarning })
     }
-    yield* KvRestorePage.restore(page, { store, overwrite, dryRun, report: add })
+    yield* KvRestorePage.restore(page, { store, overwritesThrough, dryRun, report: add })
   })
   const reading = { span, authentication, limits, accept }
   yield* Effect.mapError(readChecked(options, reading, take, report), (cause) =>

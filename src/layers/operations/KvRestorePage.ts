@@ -1,8 +1,9 @@
 /**
  * Compares one page of a snapshot with the running store, and writes the keys that may come back (SPEC §16).
  *
- * Every put runs under a compare of the revision that was read, so a concurrent write wins. Nothing is
- * deleted. Proof: `test/layers/operations/KvRestore.test.ts`, `KvRestoreModel.test.ts`.
+ * A key that is newer than the run's start is skipped, and every put runs under a compare of the revision that
+ * was read. So a concurrent put wins. Nothing is deleted.
+ * Proof: `test/layers/operations/KvRestore.test.ts`, `KvRestoreModel.test.ts`.
  */
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
@@ -19,7 +20,8 @@ type Finding = KeyDifference.KeyDifference
 
 export interface Options {
   readonly store: Store
-  readonly overwrite: boolean
+  /** The store's revision at the start of a run that overwrites. Any other run replaces no key. */
+  readonly overwritesThrough: Revision | undefined
   readonly dryRun: boolean
   /** Receives each key once, in order, after the key's write has ended. Includes the keys that are `same`. */
   readonly report: (findings: ReadonlyArray<Finding>) => Effect.Effect<void>
@@ -59,7 +61,7 @@ const nameOf = (key: Uint8Array): string => Buffer.from(key).toString("latin1")
 const restoreRows = Effect.fnUntraced(function* (
   rows: ReadonlyArray<SnapshotKeys.Row>,
   entries: ReadonlyArray<KeyedValue>,
-  { dryRun, overwrite, report, store }: Options
+  { dryRun, overwritesThrough, report, store }: Options
 ) {
   const nowMillis = yield* Clock.currentTimeMillis
   const unmatched = new Map(entries.map((entry) => [nameOf(entry.key), entry]))
@@ -70,9 +72,12 @@ const restoreRows = Effect.fnUntraced(function* (
     const live = unmatched.get(name)
     unmatched.delete(name)
     const state = KeyDifference.stateOf(saved, live, nowMillis)
-    const isWritten = !dryRun && (state === "missing" || (state === "changed" && overwrite))
-    if (isWritten) writes.push({ saved: saved!, revision: live?.revision })
-    else findings.push({ state, key, revision: live?.revision })
+    const revision = live?.revision
+    if (state === "changed" && overwritesThrough !== undefined) {
+      if (revision! > overwritesThrough) findings.push({ state: "conflict", key, revision })
+      else writes.push({ saved: saved!, revision })
+    } else if (state === "missing" && !dryRun) writes.push({ saved: saved!, revision })
+    else findings.push({ state, key, revision })
   }
   for (const { key, revision } of unmatched.values())
     findings.push({ state: "added", key, revision })

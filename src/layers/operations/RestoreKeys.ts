@@ -35,7 +35,7 @@ export interface Options {
         readonly until?: string | Uint8Array
         readonly all?: boolean
       }
-  /** Also replaces keys with another value or deadline, which discards later writes. Default: false. */
+  /** Also replaces changed keys, which discards the writes between the snapshot and this run. Default: false. */
   readonly overwrite?: boolean | undefined
   /** Only reports the differences. Default: false. */
   readonly dryRun?: boolean | undefined
@@ -52,7 +52,8 @@ const { only, switchOf } = OptionArguments
 
 /**
  * Puts missing keys from a snapshot back into a running store, like `sealog kv restore`. It works on the
- * `KvStore` of a client or of an embedded node. It deletes no key, and a concurrent write always wins.
+ * `KvStore` of a client or of an embedded node. It deletes no key, and a put that is made while it runs
+ * always wins. A key that is deleted meanwhile can still come back.
  *
  * A skipped key is no failure, so check the counts, such as `damaged`. A restore is safe to run again.
  *

@@ -82,7 +82,8 @@ type World = Effect.Success<ReturnType<typeof makeWorld>>
 
 /** Wraps the store. `applied` lists the restore's puts, and `violations` those that the model forbids. */
 function disturbed({ below, change, model, node, saved }: World, overwrite: boolean, bug: Bug) {
-  const [touched, sinceRead] = [new Set<string>(), new Set<string>()]
+  const [touched, sinceStart] = [new Set<string>(), new Set<string>()]
+  let hasStarted = false
   const [applied, violations] = [new Set<string>(), [] as Array<string>]
   const interfere = Effect.fnUntraced(function* (near: ReadonlyArray<string>) {
     const names = [
@@ -91,7 +92,7 @@ function disturbed({ below, change, model, node, saved }: World, overwrite: bool
     ]
     for (const name of yield* change(names, 25)) {
       touched.add(name)
-      sinceRead.add(name)
+      if (hasStarted) sinceStart.add(name)
     }
   })
   const txn = Effect.fnUntraced(function* (options: ExpiringTxnOptions) {
@@ -103,7 +104,7 @@ function disturbed({ below, change, model, node, saved }: World, overwrite: bool
     const done = yield* Effect.orDie(ExpiringWrites.txn(node.store, bug(options)))
     for (const name of done.succeeded ? names : []) {
       const [content, live] = [saved.get(name), model.get(name)]
-      const mayReplace = overwrite && !sinceRead.has(name) && live?.lease === undefined
+      const mayReplace = overwrite && !sinceStart.has(name) && live?.lease === undefined
       if (!content || content.lease || (live && !mayReplace)) violations.push(name)
       model.set(name, content!)
       applied.add(name)
@@ -116,7 +117,7 @@ function disturbed({ below, change, model, node, saved }: World, overwrite: bool
     txnExpiring: txn,
     range: (options) =>
       Effect.andThen(interfere(keys), () => {
-        sinceRead.clear()
+        hasStarted = true
         return node.store.range({ ...options, limit: 1 + below(80) })
       })
   }
