@@ -53,5 +53,5 @@ export const backedUpStore = Effect.fnUntraced(function* (seed = 1, beginSealed 
     limit: 10_000,
     withExpiry: true
   })
-  return { leases: Context.get(node, Leases), page, restore, save, store }
+  return { context: node, leases: Context.get(node, Leases), page, restore, save, store }
 })

@@ -18,7 +18,15 @@ import * as MessagePieces from "./MessagePieces.ts"
 import type { Keys, Pending, Request } from "./MessageRecords.ts"
 import * as MessageRecords from "./MessageRecords.ts"
 import { MessageScan } from "./MessageScan.ts"
-import { decodeJson, failing, makeEntries, makeValuesOf, repeated, textOf } from "./Records.ts"
+import {
+  type Contended,
+  decodeJson,
+  failing,
+  makeEntries,
+  makeValuesOf,
+  repeated,
+  textOf
+} from "./Records.ts"
 import * as Writes from "./Writes.ts"
 
 type Encoded = MessageStorage.Encoded
@@ -105,7 +113,15 @@ export interface Parts {
   readonly scan: MessageScan
   readonly replies: Replies
   readonly requestOf: RequestOf
+  /** If the request has both an exit and a pending record, removes the one that a restore brought back. */
+  readonly repair: (id: string, pendingKey: Uint8Array) => Effect.Effect<Repaired, RepairFailure>
 }
+
+/** The state of a request after `repair`. With `reset`, the repair has removed its replies. */
+export type Repaired = "unanswered" | "answered" | "reset"
+type RepairFailure =
+  | Contended
+  | Effect.Error<ReturnType<KvStore["Service"]["txn" | "range" | "get"]>>
 
 /** Reads a request by its id. */
 export const makeRequestOf = (keys: Keys) =>
@@ -136,19 +152,37 @@ interface PendingRequest {
   readonly id: string
   readonly key: Uint8Array
   readonly pending: Pending
+  /** The revision at which the pending record was created. */
+  readonly createRevision: Revision | undefined
 }
 
 /** Loads the messages to deliver for these pending requests. */
-const makeLoadMessages = Effect.fnUntraced(function* (keys: Keys, { replies }: Parts) {
+const makeLoadMessages = Effect.fnUntraced(function* (keys: Keys, { repair, replies }: Parts) {
   const valuesOf = yield* makeValuesOf
   return Effect.fnUntraced(function* (requests: ReadonlyArray<PendingRequest>, atLeast?: Revision) {
     const values = yield* valuesOf(
       requests.flatMap(({ id }) => [keys.request(id), keys.lastChunk(id), keys.acked(id)]),
       atLeast
     )
+    // A pending record that is as old as its request has never been answered, so it needs no further read.
+    const suspects = requests.filter(({ createRevision }, at) => {
+      const entry = values[3 * at]
+      return entry !== undefined && entry.createRevision !== createRevision
+    })
+    const states = new Map(
+      yield* Effect.forEach(
+        suspects,
+        ({ id, key }) => Effect.map(repair(id, key), (state) => [id, state] as const),
+        { concurrency }
+      )
+    )
     const messages: Array<Unprocessed & PendingRequest> = []
     for (const [at, request] of requests.entries()) {
-      const [entry, lastChunkEntry, ackEntry] = values.slice(3 * at, 3 * at + 3)
+      const state = states.get(request.id)
+      if (state === "answered") continue
+      const entry = values[3 * at]
+      const [lastChunkEntry, ackEntry] =
+        state === "reset" ? [] : values.slice(3 * at + 1, 3 * at + 3)
       // Skip a streaming request while its latest chunk is unacknowledged.
       const isSending =
         lastChunkEntry !== undefined && isAfter(textOf(lastChunkEntry.value), ackEntry)
@@ -182,7 +216,7 @@ const makeUnprocessed = Effect.fnUntraced(function* (keys: Keys, parts: Parts) {
       options?.addresses && new Set(options.addresses.map(MessageRecords.addressText))
     /** Decodes a pending record, and keeps it if it matches the filters and has new messages. */
     const selectPending = (entry: KeyedValue): ReadonlyArray<PendingRequest> => {
-      const { key } = entry
+      const { createRevision, key } = entry
       const id = MessageRecords.idIn(key)
       const pending = decodeJson<Pending>(entry)
       const { address, controls } = pending
@@ -190,7 +224,7 @@ const makeUnprocessed = Effect.fnUntraced(function* (keys: Keys, parts: Parts) {
         shards.has(address[0]) &&
         (addresses === undefined || addresses.has(JSON.stringify(address))) &&
         [id, ...controls.map(idOf)].some((envelopeId) => !claims.isGiven(id, envelopeId, now))
-      return isWanted ? [{ id, key, pending }] : []
+      return isWanted ? [{ id, key, pending, createRevision }] : []
     }
     const messages: Array<Unprocessed> = []
     /**
@@ -258,7 +292,14 @@ export const makeMessages = Effect.fnUntraced(function* (keys: Keys, parts: Part
               const pending = yield* get(key)
               return pending === undefined
                 ? []
-                : [{ id, key, pending: decodeJson<Pending>(pending) }]
+                : [
+                    {
+                      id,
+                      key,
+                      pending: decodeJson<Pending>(pending),
+                      createRevision: pending.createRevision
+                    }
+                  ]
             }),
             { concurrency }
           )

@@ -79,7 +79,7 @@ const acceptIfEqual = (requestId: string, storedReply: Writes.Found, split: Mess
     : Effect.fail(new AlreadyAnswered({ requestId }))
 
 const makeSaveExit = Effect.fnUntraced(function* (keys: Keys, parts: Parts) {
-  const { claims, replies, requestOf } = parts
+  const { claims, repair, replies, requestOf } = parts
   const { write } = yield* Writes.make
   const writePieces = yield* MessagePieces.makeWrite(keys)
   const placeOf = yield* makePlaceOf(keys, parts)
@@ -109,7 +109,10 @@ const makeSaveExit = Effect.fnUntraced(function* (keys: Keys, parts: Parts) {
     ).slice(split.pieces.length)
     const attempt = Effect.gen(function* () {
       const [storedReply] = (yield* replies.exitsOf(id)).exits
-      if (storedReply !== undefined) return yield* acceptIfEqual(id, storedReply, split)
+      if (storedReply !== undefined) {
+        const isAnswered = (yield* repair(id, place.key)) === "answered"
+        return isAnswered ? yield* acceptIfEqual(id, storedReply, split) : undefined
+      }
       if ((yield* requestOf(id)) === undefined) return finished
       const compares = yield* writePieces(exit, split, guards)
       if (compares === undefined) return undefined

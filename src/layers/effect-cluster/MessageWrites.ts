@@ -1,8 +1,8 @@
 /**
  * Changes the stored requests of an Effect cluster: acknowledges, interrupts, reopens and removes them.
  *
- * A stored request is always either pending or answered. Proof:
- * `test/layers/effect-cluster/SealogMessageStorage.test.ts`.
+ * A stored request is either pending or answered. `MessageRepair` keeps that rule after a restore of keys.
+ * Proof: `test/layers/effect-cluster/SealogMessageStorage.test.ts`.
  */
 import type { EntityAddress } from "effect/cluster/EntityAddress"
 import type * as Envelope from "effect/cluster/Envelope"
@@ -97,7 +97,7 @@ export const makeSaveControl = Effect.fnUntraced(function* (keys: Keys, parts: P
 
 type Exits = Effect.Success<ReturnType<Parts["replies"]["exitsOf"]>>
 
-const makeReplyRemoval = Effect.fnUntraced(function* (keys: Keys) {
+export const makeReplyRemoval = Effect.fnUntraced(function* (keys: Keys) {
   const { write } = yield* Writes.make
   const store = yield* KvStore
   /**

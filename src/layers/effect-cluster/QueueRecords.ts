@@ -72,6 +72,8 @@ export const keysUnder = (prefix: string) => {
     allOver: (isFailed: boolean) => key(isFailed ? "failed" : "done", ""),
     overUntil: (isFailed: boolean, atMillis: number) =>
       key(isFailed ? "failed" : "done", timeText(atMillis + 1)),
+    isOverAt: (over: Uint8Array, atMillis: number): boolean =>
+      textOf(over).split("/").at(-3) === timeText(atMillis),
     itemOfOver: (over: Uint8Array): Uint8Array => {
       const [queue, itemName] = textOf(over).split("/").slice(-2)
       return key("item", queue!, itemName!)

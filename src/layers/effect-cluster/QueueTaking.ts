@@ -2,6 +2,9 @@
  * Takes items from a persisted queue in batches, one item for each waiting consumer.
  *
  * A program holds its items under a lease. While that lease is alive, no other program can take those items.
+ *
+ * A restore of keys can bring back a place of an item that has finished, or that has another place by now.
+ * So an item counts once in a batch, and the place of a finished item is removed.
  * Proof: `test/layers/effect-cluster/SealogPersistedQueue.test.ts`.
  */
 import * as Clock from "effect/Clock"
@@ -10,7 +13,7 @@ import * as Random from "effect/Random"
 import * as FailureMeaning from "../../domain/api/FailureMeaning.ts"
 import type { Revision } from "../../domain/Ids.ts"
 import type { Span } from "../../domain/kv/Span.ts"
-import type { Operation } from "../../domain/kv/Txn.ts"
+import type { Compare, Operation } from "../../domain/kv/Txn.ts"
 import * as Limits from "../../domain/Limits.ts"
 import { LeaseUnknown } from "../../domain/lease/Errors.ts"
 import { keyText } from "../../domain/state/Changes.ts"
@@ -38,6 +41,11 @@ export interface Taken {
 interface FreeItem {
   readonly place: Place
   readonly placeKey: Uint8Array
+}
+
+/** A free item, with its record as it was read. */
+interface Candidate extends FreeItem {
+  readonly entry: Writes.Found | undefined
 }
 
 interface Demand {
@@ -73,6 +81,16 @@ export const ended = (
   ]
 }
 
+const stillFree = (
+  keys: Keys,
+  queue: string,
+  { entry, place: { itemName }, placeKey }: Candidate
+): ReadonlyArray<Compare> => [
+  exists(placeKey),
+  exists(keys.taken(queue, itemName), false),
+  ...Writes.unchanged(keys.item(queue, itemName), entry)
+]
+
 /** Merges the ready items with the delayed items that are due, so that neither kind starves the other. */
 function merge(
   keys: Keys,
@@ -98,11 +116,14 @@ const makeFindFree = Effect.fnUntraced(function* (keys: Keys) {
   /** Marks an item as failed if its final attempt reported no result, for example because of a crash. */
   const giveUp = Effect.fnUntraced(function* (queue: string, { place, placeKey }: FreeItem) {
     const entry = yield* store.get(keys.item(queue, place.itemName))
-    if (entry === undefined) return
+    const item = entry && decodeJson<Item>(entry)
     const over = { atMillis: clock.currentTimeMillisUnsafe(), isFailed: true }
     yield* store.txn({
-      compares: [exists(placeKey), exists(keys.taken(queue, place.itemName), false)],
-      onSuccess: ended(keys, { item: decodeJson<Item>(entry), placeKey, place, queue }, over),
+      compares: stillFree(keys, queue, { entry, place, placeKey }),
+      onSuccess:
+        item === undefined || item.over !== undefined
+          ? [remove(placeKey)]
+          : ended(keys, { item, placeKey, place, queue }, over),
       onFailure: []
     })
   })
@@ -146,7 +167,10 @@ const makeFindFree = Effect.fnUntraced(function* (keys: Keys) {
       ],
       { concurrency: 2 }
     )
-    const free = merge(keys, { ready: ready.free, delayed: delayed.free }).slice(0, count)
+    const itemNames = new Set<string>()
+    const free = merge(keys, { ready: ready.free, delayed: delayed.free })
+      .filter(({ place: { itemName } }) => !itemNames.has(itemName) && itemNames.add(itemName))
+      .slice(0, count)
     return { free, revision, millis: delayed.millis }
   })
 })
@@ -158,26 +182,28 @@ export const make = Effect.fnUntraced(function* (keys: Keys, lockMillis: number)
   const withLease = yield* LeasePool.make({ ttlMillis: lockMillis })
   const findFree = yield* makeFindFree(keys)
 
-  /** Takes all of the items atomically. Takes nothing if another program has already taken any of them. */
+  /** Takes all of the items atomically. Returns `undefined` if another program has taken any of them. */
   const take = Effect.fnUntraced(function* (
     queue: string,
-    free: ReadonlyArray<FreeItem & { readonly entry: Writes.Found | undefined }>,
+    free: ReadonlyArray<Candidate>,
     lease: SharedLease.SharedLease
   ) {
     // A grant that waited through an outage returns a lost lease. Using it would waste an attempt.
-    if (lease.isLost()) return []
+    if (lease.isLost()) return undefined
     const places = free.map(({ place }) => ({ ...place, attempts: place.attempts + 1 }))
     const marks = places.map(({ itemName }) => keys.taken(queue, itemName))
+    const items = free.map(({ entry }) => entry && decodeJson<Item>(entry))
     const transaction = store.txn({
-      compares: free.flatMap(({ entry, place, placeKey }, at) => [
-        exists(placeKey),
-        exists(marks[at]!, false),
-        ...Writes.unchanged(keys.item(queue, place.itemName), entry)
-      ]),
-      onSuccess: free.flatMap(({ placeKey }, at) => [
-        { _tag: "Put", key: marks[at]!, value: new Uint8Array(1), lease: lease.leaseId },
-        putJson(placeKey, places[at])
-      ]),
+      compares: free.flatMap((candidate) => stillFree(keys, queue, candidate)),
+      onSuccess: free.flatMap(
+        ({ placeKey }, at): ReadonlyArray<Operation> =>
+          items[at]?.over !== undefined
+            ? [remove(placeKey)]
+            : [
+                { _tag: "Put", key: marks[at]!, value: new Uint8Array(1), lease: lease.leaseId },
+                putJson(placeKey, places[at])
+              ]
+      ),
       onFailure: []
     })
     // A transaction with an unknown outcome might still take the items. Give up the lease to free the items.
@@ -186,10 +212,10 @@ export const make = Effect.fnUntraced(function* (keys: Keys, lockMillis: number)
         ? lease.giveUp
         : Effect.void
     )
-    if (!succeeded) return []
-    return free.flatMap(({ entry, placeKey }, at): ReadonlyArray<Taken> => {
-      if (entry === undefined) return []
-      const item = decodeJson<Item>(entry)
+    if (!succeeded) return undefined
+    return free.flatMap(({ placeKey }, at): ReadonlyArray<Taken> => {
+      const item = items[at]
+      if (item === undefined || item.over !== undefined) return []
       return [
         { queue, placeKey, item, lease, release: lease.retain(), revision, place: places[at]! }
       ]
@@ -219,9 +245,9 @@ export const make = Effect.fnUntraced(function* (keys: Keys, lockMillis: number)
     )
     yield* withLease((lease) => take(queue, batch, lease)).pipe(
       Effect.map((items) => {
-        if (items.length > 0) contention.recordWin()
+        if (items !== undefined) contention.recordWin()
         else contention.recordLoss(nowMillis() - startMillis)
-        return onTaken(items)
+        return onTaken(items ?? [])
       }),
       Effect.uninterruptible
     )

@@ -20,6 +20,7 @@ import * as MonotonicClock from "../runtime/MonotonicClock.ts"
 import { MessageClaims } from "./MessageClaims.ts"
 import * as MessageReads from "./MessageReads.ts"
 import * as MessageRecords from "./MessageRecords.ts"
+import * as MessageRepair from "./MessageRepair.ts"
 import * as MessageReplies from "./MessageReplies.ts"
 import * as MessageRequests from "./MessageRequests.ts"
 import { MessageScan } from "./MessageScan.ts"
@@ -60,7 +61,8 @@ const makeMethods = Effect.fnUntraced(function* (
   const claims = new MessageClaims(() => scan.restart())
   const replies = yield* MessageReads.makeReplies(keys)
   const requestOf = yield* MessageReads.makeRequestOf(keys)
-  const parts = { claims, replies, requestOf, scan }
+  const repair = yield* MessageRepair.make(keys, { replies, requestOf })
+  const parts = { claims, repair, replies, requestOf, scan }
   const messages = yield* MessageReads.makeMessages(keys, parts)
   const answers = yield* MessageReads.makeAnswers(keys, parts)
   const { requestsForAddress } = yield* MessageReads.makeOfAddress(keys)

@@ -38,6 +38,7 @@ import {
   decodeJson,
   encodeJson,
   exists,
+  makeValuesOf,
   putJson,
   remove,
   TooLarge
@@ -193,6 +194,7 @@ const makeGiveBack = Effect.fnUntraced(function* (keys: Keys) {
 const makeCleanup = Effect.fnUntraced(function* (keys: Keys) {
   const store = yield* KvStore
   const clock = yield* Clock.Clock
+  const valuesOf = yield* makeValuesOf
   return Effect.fnUntraced(function* (isFailed: boolean, timeToLive: Duration.Duration) {
     const until = clock.currentTimeMillisUnsafe() - Duration.toMillis(timeToLive)
     if (!(until >= 0)) return
@@ -204,10 +206,17 @@ const makeCleanup = Effect.fnUntraced(function* (keys: Keys) {
     for (;;) {
       const { entries } = yield* store.range({ span, limit: removalsMax / 2, keysOnly: true })
       if (entries.length === 0) return
+      const itemKeys = entries.map(({ key }) => keys.itemOfOver(key))
+      const items = yield* valuesOf(itemKeys)
+      // A restore of keys can bring back the index key of an item that has been offered again since.
+      const finishedKeys = itemKeys.filter((_, at) => {
+        const over = items[at] && decodeJson<Item>(items[at]).over
+        return over?.isFailed === isFailed && keys.isOverAt(entries[at]!.key, over.atMillis)
+      })
       yield* store.txn({
         // Do not remove an item that has been offered again in the meantime.
-        compares: entries.map(({ key }) => exists(key)),
-        onSuccess: entries.flatMap(({ key }) => [remove(key), remove(keys.itemOfOver(key))]),
+        compares: itemKeys.flatMap((key, at) => Writes.unchanged(key, items[at])),
+        onSuccess: [...entries.map(({ key }) => key), ...finishedKeys].map(remove),
         onFailure: []
       })
     }

@@ -23,6 +23,7 @@ export interface Found {
   readonly value: Uint8Array
   /** The revision is `undefined` if the value comes from an uncommitted write in the current transaction. */
   readonly revision: Revision | undefined
+  readonly createRevision?: Revision
 }
 
 /** The conditions and operations that an open transaction has buffered. */
