@@ -1,8 +1,8 @@
 /**
  * Compares one page of a snapshot with the running store, and writes the keys that may come back (SPEC §16).
  *
- * A key that is newer than the run's start is skipped, and every put runs under a compare of the revision that
- * was read. So a concurrent put wins. Nothing is deleted.
+ * A key that is newer than the run's start is skipped, and every put runs under a compare of the revision
+ * that was read. So a concurrent put wins. Nothing is deleted.
  * Proof: `test/layers/operations/KvRestore.test.ts`, `KvRestoreModel.test.ts`.
  */
 import * as Clock from "effect/Clock"

@@ -35,7 +35,7 @@ export interface Options {
         readonly until?: string | Uint8Array
         readonly all?: boolean
       }
-  /** Also replaces changed keys, which discards the writes between the snapshot and this run. Default: false. */
+  /** Also replaces changed keys, and so discards writes from before this run. Default: false. */
   readonly overwrite?: boolean | undefined
   /** Only reports the differences. Default: false. */
   readonly dryRun?: boolean | undefined

@@ -9,7 +9,7 @@ import * as Effect from "effect/Effect"
 import type * as Layer from "effect/Layer"
 import { KvStore } from "../../services/requests/KvStore.ts"
 import * as ByteArguments from "../decorators/ByteArguments.ts"
-import * as WarnOnce from "../program/WarnOnce.ts"
+import * as WarnOnce from "../decorators/WarnOnce.ts"
 import * as WholePrefix from "./WholePrefix.ts"
 
 /** Selects the keys of a provider. */

@@ -30,7 +30,7 @@ export class KeyContended extends ReadableError.WithSchema<KeyContended>()("KeyC
 
 export const attemptsMax = 256
 
-import * as WarnOnce from "./WarnOnce.ts"
+import * as WarnOnce from "../decorators/WarnOnce.ts"
 
 type Store = KvStore["Service"]
 

@@ -6,7 +6,7 @@
  */
 import * as Effect from "effect/Effect"
 import type { KvStore } from "../../services/requests/KvStore.ts"
-import * as WarnOnce from "./WarnOnce.ts"
+import * as WarnOnce from "../decorators/WarnOnce.ts"
 
 const names = ["prefix", "from", "until"] as const
 
