@@ -41,13 +41,14 @@ const examples = [...Manual.page("operate/undo").matchAll(/^ *\$ (.*)\n((?: *[^ 
     const lines = output!.split("\n").slice(0, -1)
     const escaped = lines.map((line) => line.trimStart().replace(/[$()*+.?[\\\]^{|}]/g, "\\$&"))
     const pattern = new RegExp(`^${escaped.join("\n").replaceAll("…", ".*")}\n?$`)
-    return { command: command!, lineCount: lines.length, pattern }
+    return { command: command!, pattern }
   }
 )
 
 it.live("the commands of the manual's page print what it shows, with the roles that it names", () =>
   Effect.gen(function* () {
-    const { all, at, backup, fileOf, kek, nodes } = yield* setUp(1, ["--log-access", "shop/"])
+    const flags = ["--log-access", "shop/", "--keep-history", "64"]
+    const { all, at, backup, fileOf, kek, nodes } = yield* setUp(1, flags)
     const socket = ProcessCluster.socketOf(all[0]!)
     for (const [name, role] of Object.entries({
       viewer: "read",
@@ -59,7 +60,6 @@ it.live("the commands of the manual's page print what it shows, with the roles t
     }
     const as = (name: string) => [...at, "--access", fileOf(name)]
     const kv = (name: string, line: string) => succeed("kv", ...line.split(" "), ...as(name))
-    yield* succeed("kv", "history", ...socket)
     for (const pair of ["orders/1 tea", "orders/2 milk", "password monday"])
       yield* kv("shop", `put shop/${pair}`)
     yield* succeed("snapshot", "save", "--out", backup, ...socket)
@@ -71,17 +71,16 @@ it.live("the commands of the manual's page print what it shows, with the roles t
     writeFileSync(fileOf("n1.log"), yield* nodes[0]!.said(/key=shop\/orders\/3 revision=7/))
     expect(examples).toHaveLength(6)
     const files: Record<string, string | undefined> = { "monday.snapshot": backup, kek: kek[1] }
-    for (const { command, lineCount, pattern } of examples) {
+    for (const { command, pattern } of examples) {
       if (command.startsWith("grep ")) {
         expect(execSync(command, { cwd: dirname(backup), encoding: "utf8" })).toMatch(pattern)
         continue
       }
       const [, ...words] = command.split(" ").map((word) => files[word] ?? word)
       const client = words[0] === "kv" ? as(words.includes("--dry-run") ? "viewer" : "shop") : []
-      const output = words.includes("watch")
-        ? (yield* Process.lines(lineCount, ...words, ...client)).join("\n")
-        : yield* succeed(...words, ...client)
-      expect(output, command).toMatch(pattern)
+      const { code, stderr, stdout } = yield* sealog(...words, ...client)
+      expect(code, stderr).toBe(0)
+      expect(words.includes("--past") ? stdout + stderr : stdout, command).toMatch(pattern)
     }
   })
 )

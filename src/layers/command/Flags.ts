@@ -330,6 +330,22 @@ export const storeBytesMax: Flag.Flag<number> = Flag.Int("store-bytes-max").pipe
   Flag.withDescription("Refuse puts once the data have this size; 0 for no quota")
 )
 
+const [historyMebibytesMin, historyMebibytesMax] = [
+  Limits.historyBytesMin / Limits.mebibyte,
+  Limits.historyBytesMax / Limits.mebibyte
+]
+
+export const historyMebibytes: Flag.Flag<number> = Flag.Int("keep-history").pipe(
+  Flag.withFallbackConfig(Config.Int(variableOf("keep-history"))),
+  Flag.withMetavar("MEBIBYTES"),
+  Flag.filter(
+    (count) => count === 0 || (count >= historyMebibytesMin && count <= historyMebibytesMax),
+    () => `Expected ${historyMebibytesMin} to ${historyMebibytesMax} mebibytes, or 0 for off`
+  ),
+  Flag.withDefault(0),
+  Flag.withDescription("Keep a history of at least this size, even without watchers; 0 for off")
+)
+
 export const keyDays: Flag.Flag<number> = Flag.Int("rotate-keys-after").pipe(
   Flag.withFallbackConfig(Config.Int(variableOf("rotate-keys-after"))),
   Flag.withMetavar("DAYS"),

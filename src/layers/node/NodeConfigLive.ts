@@ -47,6 +47,7 @@ export const defaults: Required<NodeSettings> = {
   sessionIdleMillis: 3_600_000,
   sessionScanMillis: 60_000,
   historyIdleMillis: 24 * 3_600_000,
+  keepHistoryBytes: 0,
   keySealsMax: 2 ** 32,
   keyAgeMaxMillis: 0,
   learnerLagMax: 1_000,

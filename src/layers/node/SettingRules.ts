@@ -18,6 +18,7 @@ const minima: Readonly<Record<string, number>> = {
   compactionTailEntries: 0,
   expiryKeysMax: 0,
   freeBytesHalt: Limits.freeBytesHaltMin,
+  keepHistoryBytes: 0,
   keyAgeMaxMillis: 0,
   learnerLagMax: 0,
   storeBytesMax: 0,
@@ -70,6 +71,11 @@ function conflictOf(settings: NodeSettings): SettingRefused | undefined {
   const { batchBytesMax, freeBytesHalt, heartbeatTicks, peerBackoffMillis } = settings
   if (settings.electionTicks <= heartbeatTicks) {
     return invalid("electionTicks", `greater than heartbeatTicks (${heartbeatTicks})`)
+  }
+  const { keepHistoryBytes = 0 } = settings
+  const { historyBytesMax: most, historyBytesMin: least } = Limits
+  if (keepHistoryBytes !== 0 && (keepHistoryBytes < least || keepHistoryBytes > most)) {
+    return invalid("keepHistoryBytes", `0, or ${least} to ${most}`)
   }
   if (peerBackoffMillis.max < peerBackoffMillis.min) {
     return invalid(

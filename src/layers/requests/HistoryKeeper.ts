@@ -1,6 +1,7 @@
 /**
  * Decides, on the leader, whether the cluster records the history of changes (SPEC §22). A watch turns the
- * history on. The leader turns it off when no client has watched for a long time, because it slows every write.
+ * history on. The leader turns it off when no client has watched for a long time, because it slows every
+ * write. With `keepHistoryBytes`, the leader keeps it on instead.
  *
  * Nodes report their watches to the leader with renewals (`NodeFront`). A renewal is not written to the log,
  * because each new leader measures the idle time from the start of its own term.
@@ -10,6 +11,7 @@ import * as Effect from "effect/Effect"
 import type { Term } from "../../domain/Ids.ts"
 import { invariant } from "../../domain/Invariant.ts"
 import * as Limits from "../../domain/Limits.ts"
+import * as Level from "../../domain/level/Level.ts"
 import { HistoryBytesOutOfRange } from "../../domain/watch/Errors.ts"
 import * as History from "../../domain/watch/History.ts"
 import { AppliedState } from "../../services/engine/AppliedState.ts"
@@ -21,13 +23,13 @@ import * as MonotonicClock from "../runtime/MonotonicClock.ts"
 import * as Periodic from "../runtime/Periodic.ts"
 import * as WatchLevelGuard from "./WatchLevelGuard.ts"
 
-/** Starts the task that expires the history, and returns `Watch.keep`. */
+/** Starts the task that expires the history or keeps it on, and returns `Watch.keep`. */
 export const make = Effect.gen(function* () {
   const applied = yield* AppliedState
   const coordinator = yield* Coordinator
   const engine = yield* RaftEngine
   const hasLevel = yield* WatchLevelGuard.make
-  const { historyIdleMillis, sessionScanMillis } = yield* NodeConfig
+  const { historyIdleMillis, keepHistoryBytes, sessionScanMillis } = yield* NodeConfig
   const nowMillis = yield* MonotonicClock.now
   /** A node reports a watch up to one pause between renewals early, so the leader waits that much longer. */
   const idleMillisMax = historyIdleMillis + History.renewalMillisOf(historyIdleMillis)
@@ -60,7 +62,12 @@ export const make = Effect.gen(function* () {
       cause
     )
   )
-  yield* Periodic.every("history expiry", sessionScanMillis, expireOrLog)
+  yield* Periodic.forever(
+    "history expiry",
+    keepHistoryBytes > 0
+      ? yield* makeKeepOn
+      : Effect.andThen(Effect.sleep(sessionScanMillis), expireOrLog)
+  )
 
   return Effect.fnUntraced(function* ({ bytes, isRenewed = false }: KeepOptions) {
     const { historyBytesMax: most, historyBytesMin: least } = Limits
@@ -78,10 +85,61 @@ export const make = Effect.gen(function* () {
       lastUse = { term: intake.term, atMillis: nowMillis() }
     }
     if (needsEntry) {
-      yield* coordinator.keepHistory(bytes ?? history?.bytesMax ?? Limits.historyBytesDefault)
+      const wanted = bytes ?? history?.bytesMax ?? (keepHistoryBytes || Limits.historyBytesDefault)
+      yield* coordinator.keepHistory(Math.max(wanted, keepHistoryBytes))
+      if (bytes !== undefined && bytes < keepHistoryBytes)
+        yield* warnOfLimit(bytes, keepHistoryBytes)
     }
     const keptHistory = applied.history
     invariant(keptHistory !== undefined, "the change history must be on at this point")
     return { since: keptHistory.since, bytes: keptHistory.bytesMax }
   })
 })
+
+const retryMillis = 1_000
+
+/**
+ * Builds one step of the task that keeps the history at `keepHistoryBytes` or more. The step never raises the
+ * level, because that cannot be undone.
+ */
+const makeKeepOn = Effect.gen(function* () {
+  const applied = yield* AppliedState
+  const coordinator = yield* Coordinator
+  const engine = yield* RaftEngine
+  const { keepHistoryBytes } = yield* NodeConfig
+  const warnOfLevel = yield* Effect.cached(
+    Effect.logWarning(
+      `--keep-history (keepHistoryBytes) has no effect below level ${Level.watchesAndLeases}; upgrade every member, then run \`sealog upgrade finish\`, or \`ClusterAdmin.raiseLevel\` in a program`
+    )
+  )
+  const step = Effect.gen(function* () {
+    const { history, members, position } = applied
+    const bytes = history?.bytesMax ?? 0
+    // The leadership, the level and the size all change with an entry.
+    if (engine.intake()._tag === "Shut" || bytes >= keepHistoryBytes) {
+      return yield* engine.appliedBeyond(position.index)
+    }
+    if (members.level < Level.watchesAndLeases) {
+      return yield* Effect.andThen(warnOfLevel, engine.appliedBeyond(position.index))
+    }
+    // A new leader must register before it can propose. A retry would come after the first writes.
+    if (engine.markerCounts()) yield* engine.sealingReady
+    // A request may have set a larger size meanwhile.
+    if ((applied.history?.bytesMax ?? 0) !== bytes) return
+    yield* coordinator.keepHistory(keepHistoryBytes)
+    // A watch sets the default size, so raising that size undoes no choice.
+    if (bytes > 0 && bytes !== Limits.historyBytesDefault)
+      yield* warnOfLimit(bytes, keepHistoryBytes)
+  })
+  return Effect.catch(step, (cause) =>
+    Effect.andThen(
+      Effect.logDebug("the request to keep the history of changes failed; retrying", cause),
+      Effect.sleep(retryMillis)
+    )
+  )
+})
+
+const warnOfLimit = (bytes: number, keepHistoryBytes: number): Effect.Effect<void> =>
+  Effect.logWarning(
+    `--keep-history (keepHistoryBytes) raises the size limit of the history from ${bytes / Limits.mebibyte} to ${keepHistoryBytes / Limits.mebibyte} MiB; for a smaller history, lower it on every member`
+  )

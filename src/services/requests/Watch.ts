@@ -82,7 +82,10 @@ export class Watch extends Context.Service<
 
 /** Options for the history of changes. The history's size determines how far back a watch can start. */
 export interface KeepOptions {
-  /** The size limit of the history, initially 64 MiB. If you omit this field, the limit stays as it is. */
+  /**
+   * The size limit of the history, initially 64 MiB. If you omit this field, the limit stays as it is. The
+   * limit never falls below the leader's setting `keepHistoryBytes`.
+   */
   readonly bytes?: number | undefined
   /** Postpones the expiry of the history, because a client is still watching or soon will be. */
   readonly isRenewed?: boolean | undefined

@@ -1,25 +1,29 @@
 /** SPEC §22: changes are kept while somebody watches at any node, and not for ever after. */
-import { expect, it } from "@effect/vitest"
+import { describe, expect, it } from "@effect/vitest"
 import * as Clock from "effect/Clock"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import * as Layer from "effect/Layer"
+import * as Logger from "effect/Logger"
 import * as Stream from "effect/Stream"
 import * as TestClock from "effect/testing/TestClock"
-import type { NodeName } from "../../../src/domain/Ids.ts"
 import * as Span from "../../../src/domain/kv/Span.ts"
+import * as Limits from "../../../src/domain/Limits.ts"
+import * as Level from "../../../src/domain/level/Level.ts"
 import * as History from "../../../src/domain/watch/History.ts"
+import { Kv, NodeName, Sealog } from "../../../src/index.ts"
 import * as NodeFront from "../../../src/layers/front/NodeFront.ts"
 import { MemoryDisk } from "../../../src/layers/storage/MemoryDisk.ts"
 import { ClusterAdmin } from "../../../src/services/administration/ClusterAdmin.ts"
+import { LevelLimit } from "../../../src/services/administration/LevelLimit.ts"
 import { AppliedState } from "../../../src/services/engine/AppliedState.ts"
 import { RaftEngine } from "../../../src/services/engine/RaftEngine.ts"
 import { Watch } from "../../../src/services/requests/Watch.ts"
 import { StateStore } from "../../../src/services/storage/StateStore.ts"
 import { settled } from "../../support/Fibers.ts"
 import { elected, inTime, until } from "../../support/FrontedCluster.ts"
-import { memoryNode } from "../../support/MemoryNode.ts"
+import { kek, memoryNode } from "../../support/MemoryNode.ts"
 import { put, ready } from "../../support/NodeCalls.ts"
 
 const settings = { historyIdleMillis: 40_000, sessionScanMillis: 1_000 }
@@ -137,3 +141,83 @@ it.effect("a member that leads again does not count the idle time of its earlier
     expect(History.isKept(cluster.applier(leader).history)).toBe(true)
   })
 )
+
+describe("with `keepHistoryBytes`", () => {
+  const { mebibyte } = Limits
+  /** Runs `use` on a node that opens `disk` as a program does, and returns the warnings about the history. */
+  const opened = <E>(
+    disk: MemoryDisk,
+    mebibytes: number,
+    use: Effect.Effect<unknown, E, Layer.Success<ReturnType<typeof Sealog.layerKvMemory>>>
+  ) => {
+    const warnings: Array<string> = []
+    const logger = Logger.make(({ logLevel, message }) => {
+      if (logLevel === "Warn" && /history/.test(`${message}`)) warnings.push(`${message}`)
+    })
+    const node = Sealog.layerKvMemory({
+      disk,
+      beginSealed: true,
+      nodeName: NodeName.make("n1"),
+      settings: { ...settings, keepHistoryBytes: mebibytes * mebibyte }
+    }).pipe(Layer.provide(kek()), Layer.provideMerge(Logger.layer([logger])))
+    return Effect.as(Effect.provide(Effect.andThen(use, settled), node), warnings)
+  }
+  const keep = (mebibytes?: number) =>
+    Watch.use(({ keep }) => keep({ bytes: mebibytes && mebibytes * mebibyte }))
+  const expectKept = (since: number, mebibytes: number) =>
+    Effect.map(Effect.andThen(settled, keep()), (kept) =>
+      expect(kept).toEqual({ since, bytes: mebibytes * mebibyte })
+    )
+
+  it.effect("the history holds the very first write, and never expires", () =>
+    Effect.gen(function* () {
+      const use = Effect.all([
+        Kv.put("k", "first"),
+        TestClock.adjust(3 * settings.historyIdleMillis),
+        Kv.put("k", "second"),
+        expectKept(1, 16)
+      ])
+      expect(yield* opened(new MemoryDisk(), 16, use)).toEqual([])
+    })
+  )
+
+  it.effect("a larger history stays, and a smaller limit is raised with a warning", () =>
+    Effect.gen(function* () {
+      const disk = new MemoryDisk()
+      yield* opened(disk, 0, Effect.andThen(keep(), Kv.put("k", "v")))
+      expect(yield* opened(disk, 16, expectKept(1, 64))).toEqual([])
+      expect(yield* opened(disk, 100, expectKept(1, 100))).toEqual([])
+      expect(yield* opened(disk, 16, Effect.andThen(keep(8), expectKept(1, 16)))).toEqual([
+        expect.stringContaining("from 8 to 16 MiB")
+      ])
+      expect(yield* opened(disk, 32, expectKept(1, 32))).toEqual([
+        expect.stringContaining("from 16 to 32 MiB")
+      ])
+    })
+  )
+
+  it.effect("a level that is too low stays, with one warning, until an operator raises it", () =>
+    Effect.gen(function* () {
+      const disk = new MemoryDisk()
+      const low = Level.watchesAndLeases - 1
+      yield* Effect.provideService(opened(disk, 0, Kv.put("k", "v")), LevelLimit, low)
+      const use = Effect.all([
+        Effect.replicateEffect(Effect.andThen(Kv.put("k", "unrecorded"), settled), 2),
+        ClusterAdmin.use((admin) => admin.raiseLevel),
+        settled,
+        Kv.put("k", "recorded"),
+        expectKept(4, 16)
+      ])
+      expect(yield* opened(disk, 16, use)).toEqual([expect.stringContaining("below level 9")])
+    })
+  )
+
+  it.effect("a size that the history cannot have is refused", () =>
+    Effect.gen(function* () {
+      for (const mebibytes of [-1, 7, 65_537]) {
+        const refusal = yield* Effect.flip(opened(new MemoryDisk(), mebibytes, Effect.void))
+        expect(refusal).toMatchObject({ _tag: "SettingRefused", setting: "keepHistoryBytes" })
+      }
+    })
+  )
+})

@@ -31,6 +31,11 @@ export const command = Command.make(
     const { bytes, since } = yield* keep({
       bytes: newMebibytes === undefined ? undefined : newMebibytes * Limits.mebibyte
     })
+    if (newMebibytes !== undefined && bytes > newMebibytes * Limits.mebibyte) {
+      yield* Output.complain(
+        `warning: the size limit is ${bytes / Limits.mebibyte} MiB, not ${newMebibytes} MiB, because the leader runs with --keep-history; lower that flag on every member first`
+      )
+    }
     const summary = `the history starts at revision ${since}`
     yield* Output.answer({
       json: { since, bytes },

@@ -1,7 +1,8 @@
 /**
  * `sealog kv watch`: prints changes as they happen, line by line. It ends when the reader closes the pipe.
+ * With `--past`, it prints the changes that the history holds.
  *
- * Proof: `test/e2e/Watch.test.ts`.
+ * Proof: `test/e2e/Watch.test.ts`, `test/layers/command/WatchPast.test.ts`.
  */
 import * as Argument from "effect/cli/Argument"
 import * as Command from "effect/cli/Command"
@@ -15,7 +16,9 @@ import * as Stream from "effect/Stream"
 import { Revision } from "../../../domain/Ids.ts"
 import type { Change, ChangeSet } from "../../../domain/watch/Change.ts"
 import { Watch } from "../../../services/requests/Watch.ts"
+import * as PastChanges from "../../client/PastChanges.ts"
 import * as Client from "../Client.ts"
+import * as Flags from "../Flags.ts"
 import * as Output from "../Output.ts"
 import * as Key from "./Key.ts"
 import * as Range from "./Range.ts"
@@ -47,6 +50,16 @@ const print = ({ changes, revision }: ChangeSet) =>
     )
   })
 
+/** The start of the history goes to stderr, so that stdout has the same form as in any watch. */
+const printPast = Effect.fnUntraced(function* (query: PastChanges.Query) {
+  const { newest, since } = yield* PastChanges.read(query, print)
+  yield* Output.complain(
+    since > Math.max(newest, 1)
+      ? `no history was kept up to revision ${newest}, or it was purged; the history starts at revision ${since}. To keep it without watchers, start every member with --keep-history`
+      : `the history starts at revision ${since}`
+  )
+})
+
 export const command = Command.make(
   "watch",
   {
@@ -56,15 +69,23 @@ export const command = Command.make(
       Flag.filter(Schema.is(Revision), () => "Expected a revision of the store, 0 or more"),
       Flag.optional
     ),
+    isPast: Flags.toggle("past", "Print the changes that the history holds, and exit"),
     ...Range.spanFlags
   },
   Effect.fnUntraced(function* ({
+    isPast,
     key,
     revision,
     ...options
   }): Effect.fn.Return<void, Error, GlobalFlag.Setting.Identifier<"json"> | Scope.Scope> {
     const span = yield* Range.selectionOf(key, options)
     const from = Option.getOrUndefined(revision) as Revision | undefined
+    if (isPast) {
+      return yield* Effect.provideContext(
+        printPast({ span, from }),
+        yield* Client.services(options)
+      )
+    }
     const { changes } = yield* Client.service(options, Watch)
     yield* Stream.runForEachWhile(changes({ span, from }), print)
   }, Effect.scoped)

@@ -37,6 +37,7 @@ export const command = Command.make(
     storeBytesMax: Flags.storeBytesMax,
     compactionEntries: Flags.compactionEntries,
     compactionTailEntries: Flags.compactionTailEntries,
+    historyMebibytes: Flags.historyMebibytes,
     keyDays: Flags.keyDays,
     logAccess: Flags.logAccess,
     logFormat: Flags.logFormat,
