@@ -17,6 +17,7 @@ import { UpgradeUnfinished } from "../../domain/watch/Errors.ts"
 import type { KvStore } from "../../services/requests/KvStore.ts"
 import * as ExpiringWrites from "../decorators/ExpiringWrites.ts"
 import { isAbsent } from "../decorators/OptionArguments.ts"
+import * as WarnOnce from "../decorators/WarnOnce.ts"
 import * as KvSwap from "./KvSwap.ts"
 
 /** Every attempt of `modify` or `upsert` conflicted with another writer. This call changed nothing. */
@@ -29,8 +30,6 @@ export class KeyContended extends ReadableError.WithSchema<KeyContended>()("KeyC
 }
 
 export const attemptsMax = 256
-
-import * as WarnOnce from "../decorators/WarnOnce.ts"
 
 type Store = KvStore["Service"]
 
