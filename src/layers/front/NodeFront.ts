@@ -7,6 +7,7 @@
  */
 
 import * as Effect from "effect/Effect"
+import * as Latch from "effect/Latch"
 import * as Layer from "effect/Layer"
 import * as Option from "effect/Option"
 import * as Stream from "effect/Stream"
@@ -206,13 +207,16 @@ const makeWatch = Effect.gen(function* () {
 
   /** The number of watchers on this node. */
   let watcherCount = 0
+  const isWatched = Latch.makeUnsafe()
   const countWatcher = Effect.acquireRelease(
     Effect.sync(() => {
       watcherCount += 1
+      isWatched.openUnsafe()
     }),
     () =>
       Effect.sync(() => {
         watcherCount -= 1
+        if (watcherCount === 0) isWatched.closeUnsafe()
       })
   )
   const renewalMillis = History.renewalMillisOf(historyIdleMillis)
@@ -230,10 +234,15 @@ const makeWatch = Effect.gen(function* () {
     ),
     Effect.option
   )
-  const renewIfWatched = Effect.suspend(() =>
-    watcherCount === 0 ? Effect.void : Effect.asVoid(renew)
-  )
-  yield* Periodic.every("history renewal", renewalMillis, renewIfWatched)
+  const renewWhenDue = Effect.gen(function* () {
+    // A node without watchers sets no timer.
+    yield* isWatched.await
+    const coveredMillis = MonotonicClock.remainingMillis(coveredUntilMillis, nowMillis())
+    // After a renewal that failed, no time is covered.
+    yield* Effect.sleep(coveredMillis > 0 ? coveredMillis : renewalMillis)
+    if (watcherCount > 0) yield* renew
+  })
+  yield* Periodic.forever("history renewal", renewWhenDue)
   return Watch.of({
     changes: (options) =>
       Stream.unwrap(
