@@ -31,7 +31,7 @@ const noteMillis = 1_000
 /** An earlier release let the callers without a grant take all sessions, so one entry may not be enough. */
 const entriesMax = sessionsMax / entrySessionsMax
 const withoutGrant = ""
-/** A session is idle if this many leaders have begun since its last use. Each start of a sole voter is one. */
+/** A session is idle if this many leaders, or starts of a sole voter, have come since its last use. */
 const idleTermCount = 64
 
 type Open = Coordinator["Service"]["openSession"]
