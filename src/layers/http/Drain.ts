@@ -17,6 +17,8 @@ import * as KvHttpApi from "./KvHttpApi.ts"
 import type { Listener, Middleware } from "./LoopbackServer.ts"
 
 const millisMax = 5_000
+const silenceMillisMax = 250
+const pollMillis = 10
 /** The length of Node's queue of connections that wait to be accepted. */
 const backlogMax = 511
 
@@ -56,12 +58,13 @@ export function make(): Drain {
   const finishRequests = Effect.fnUntraced(function* ({ connections, server }: Listener) {
     isReadingBacklog = true
     yield* readBacklog(server)
-    yield* Effect.callback<void>((resume) => {
-      // The `close` of an HTTP server would also cut a large answer that is still being sent.
-      TcpServer.prototype.close.call(server, () => resume(Effect.void))
-      connections().forEach(closeAfterAnswers)
-      begun.openUnsafe()
-    })
+    const closed = Latch.makeUnsafe()
+    // The `close` of an HTTP server would also cut a large answer that is still being sent.
+    TcpServer.prototype.close.call(server, () => closed.openUnsafe())
+    yield* awaitFirstRequests(connections)
+    connections().forEach(closeAfterAnswers)
+    begun.openUnsafe()
+    yield* closed.await
   })
 
   return {
@@ -107,6 +110,15 @@ const readBacklog = (server: Server): Effect.Effect<void> =>
       await nextTurn()
     }
   })
+
+/** A proxy sends its request a moment after it has connected, and does not repeat a `POST` that is cut. */
+const awaitFirstRequests = Effect.fnUntraced(function* (connections: Listener["connections"]) {
+  const isSilent = ({ socket }: Connection): boolean => socket.bytesRead === 0
+  for (let millis = 0; millis < silenceMillisMax; millis += pollMillis) {
+    if (!connections().some(isSilent)) return
+    yield* Effect.sleep(pollMillis)
+  }
+})
 
 /** Answers for a handler that has not finished in time. */
 function giveUp(response: ServerResponse): void {

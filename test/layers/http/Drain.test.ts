@@ -5,6 +5,7 @@
  */
 import { once } from "node:events"
 import { connect, type Socket } from "node:net"
+import { setImmediate as nextTurn } from "node:timers/promises"
 import { describe, expect, it } from "@effect/vitest"
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
@@ -107,7 +108,8 @@ const served = Effect.gen(function* () {
     })
   /** Returns once the stop has begun, which closes an idle connection. */
   const beginStop = Effect.gen(function* () {
-    const idle = yield* open("")
+    const idle = yield* open(headOf("GET /v1/nothing"))
+    yield* idle.started
     const stopping = yield* stop
     yield* idle.reply
     return stopping
@@ -158,6 +160,31 @@ describe("a gateway that stops", () => {
       const connections = yield* Effect.all(opening, { concurrency: "unbounded" })
       yield* Fiber.join(yield* stop)
       for (const { reply } of connections) expect(statusesOf(yield* reply)).toEqual([200])
+    })
+  )
+
+  it.effect("answers the first request of a new connection, and closes one that stays silent", () =>
+    Effect.gen(function* () {
+      const { calls, open, port, release, stop } = yield* served
+      yield* release
+      const [late, silent] = [yield* open(""), yield* open("")]
+      const stopping = yield* stop
+      const isListening = Effect.promise(() => {
+        const socket = connect(port, "127.0.0.1")
+        return once(socket, "connect").then(
+          () => Boolean(socket.destroy()),
+          () => false
+        )
+      })
+      yield* Effect.repeat(isListening, { while: Boolean })
+      late.socket.write(putOf("late"))
+      // Two turns of the event loop let the gateway read the request.
+      yield* Effect.promise(() => nextTurn().then(nextTurn))
+      yield* TestClock.adjust(250)
+      expect(statusesOf(yield* late.reply)).toEqual([200])
+      expect(yield* silent.reply).toBe("")
+      yield* Fiber.join(stopping)
+      expect(yield* Queue.clear(calls)).toEqual(["late"])
     })
   )
 
