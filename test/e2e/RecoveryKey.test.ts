@@ -72,7 +72,8 @@ it.live(
       const renewed = (rotated as { readonly fingerprint: string }).fingerprint
       assert.notStrictEqual(renewed, added.fingerprint)
       const again = near("again.snap")
-      yield* sealog("snapshot", "rewrap", old, "--out", again, "--kek-file", before, ...at)
+      const rewrap = ["snapshot", "rewrap", old, "--out", again, "--kek-file", before, ...at]
+      assert.include((yield* sealog(...rewrap)).stdout, `--fingerprint ${renewed.slice(0, 32)}`)
       yield* sealog("snapshot", "verify", again, "--kek-file", kekFile)
       const onPaper = ["--kek-file", paper]
       Process.assertRefused(

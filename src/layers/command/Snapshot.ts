@@ -291,7 +291,7 @@ const rewrap = Command.make(
   Effect.fnUntraced(function* ({ file: path, out, ...flags }) {
     const { rewrap } = yield* Effect.promise(() => import("../operations/SnapshotRewrap.ts"))
     const client = yield* Client.connect(flags)
-    const { kek } = yield* client.encryptionStatus
+    const { fingerprint, kek } = yield* client.encryptionStatus
     if (kek === undefined) return yield* new EncryptionNotBootstrapped({})
     const { slots } = kek
     const result = yield* Effect.provide(
@@ -301,6 +301,10 @@ const rewrap = Command.make(
       yield* KekSource.layerOf(flags)
     )
     const names = slots.map(({ name }) => name)
+    const paperNote =
+      result.isProven && fingerprint !== undefined && slots.some(({ kind }) => kind === "recovery")
+        ? `\na recovery key verifies the new file with the cluster's present fingerprint: --fingerprint ${fingerprint.slice(0, 32)}`
+        : ""
     yield* Output.answer({
       json: {
         out,
@@ -309,7 +313,7 @@ const rewrap = Command.make(
         authenticated: result.wasAuthenticated,
         proven: result.isProven
       },
-      text: `${out} holds the same snapshot, and the KEK of any of these slots can decrypt it: ${names.join(", ")}; ${result.isProven ? "you can delete the old file" : "keep the old file, because the new file lacks a proof of origin"}${result.wasAuthenticated ? "" : `\n${unauthenticatedNote}: ${out} is only as trustworthy as the place where the old file was kept`}`
+      text: `${out} holds the same snapshot, and the KEK of any of these slots can decrypt it: ${names.join(", ")}; ${result.isProven ? "you can delete the old file" : "keep the old file, because the new file lacks a proof of origin"}${paperNote}${result.wasAuthenticated ? "" : `\n${unauthenticatedNote}: ${out} is only as trustworthy as the place where the old file was kept`}`
     })
   }, Effect.scoped)
 ).pipe(

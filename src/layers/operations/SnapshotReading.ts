@@ -64,7 +64,7 @@ const fingerprint =
   "Pass --fingerprint with the fingerprint from any access file of the cluster that saved the snapshot"
 const problems = {
   notSealed: "it is not encrypted, so anyone could have written it. Use another snapshot",
-  noProof: `this KEK does not authenticate the file. The file may be forged. A genuine file also fails this check if an earlier release saved it, or if the KEK was added later. ${fingerprint}`,
+  noProof: `this KEK does not authenticate the file. The file may be forged. A genuine file also fails this check if an earlier release or a node with another KEK saved it, or if the KEK was added later. ${fingerprint}`,
   noProofForRecoveryKey: `a recovery key cannot verify it. ${fingerprint}`,
   otherFingerprint:
     "it is not signed by the cluster whose fingerprint you passed. Check the fingerprint, or use another snapshot"
