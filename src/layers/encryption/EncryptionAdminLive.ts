@@ -14,7 +14,7 @@ import type * as CutoverTimings from "../../domain/cutover/CutoverTimings.ts"
 import * as Command from "../../domain/encryption/Command.ts"
 import * as SidecarState from "../../domain/encryption/SidecarState.ts"
 import * as WriterRegistry from "../../domain/encryption/WriterRegistry.ts"
-import type { KeyId, Term } from "../../domain/Ids.ts"
+import type { KeyId, MemberId, Term } from "../../domain/Ids.ts"
 import { invariant } from "../../domain/Invariant.ts"
 import * as Level from "../../domain/level/Level.ts"
 import type { Members } from "../../domain/members/Members.ts"
@@ -190,15 +190,22 @@ const makeStatus = Effect.fnUntraced(function* (sealing: KeySealing | undefined)
 /** More rows than the table of members can have, which also holds the clients' grants. */
 const memberRowsMax = 65_536
 
+/** Whether the other members still know this node by its previous key. */
+const isPinPending = ({ byId }: Members, self: MemberId, sealing: KeySealing): boolean => {
+  const pin = byId.get(self)?.pin
+  return byId.size > 1 && pin !== undefined && pin !== sealing.newestPin()
+}
+
 /**
- * Reports the parts of a key change that the leader cannot see in the member list. The pins must be durable,
- * because a member that restarts with pins from before the previous change recognises no peer.
+ * Reports whether this member's part of a key change is unfinished. The pins must be durable, because a
+ * member that restarts with pins from before the previous change recognises no peer.
  */
 const makeIsKeyChangePending = Effect.fnUntraced(function* (sealing: KeySealing | undefined) {
   if (sealing === undefined) return () => false
   const applied = yield* AppliedState
   const sidecar = yield* Sidecar
   const store = yield* StateStore
+  const { memberId } = yield* Boot
   const rowsOf = (reader: StateReader) =>
     Buffer.concat(reader.range("members", { limit: memberRowsMax }).map(({ value }) => value))
   let durableMembers: Members | undefined
@@ -210,7 +217,8 @@ const makeIsKeyChangePending = Effect.fnUntraced(function* (sealing: KeySealing 
     if (members !== durableMembers && rowsOf(store.durable).equals(rowsOf(store.reader))) {
       durableMembers = members
     }
-    return members !== durableMembers || sealing.isPlaintext?.() === true
+    if (members !== durableMembers || isPinPending(members, memberId, sealing)) return true
+    return sealing.isPlaintext?.() === true
   }
 })
 
@@ -222,13 +230,8 @@ const makeSlots = Effect.fnUntraced(function* (sealing: KeySealing | undefined) 
   const applied = yield* AppliedState
   const { memberId } = yield* Boot
   /** Until the member list has the new node key, peers accept a key that a removed KEK can decrypt. */
-  const isPinPending = (): boolean => {
-    const { byId } = applied.members
-    const pin = byId.get(memberId)?.pin
-    return (
-      sealing !== undefined && byId.size > 1 && pin !== undefined && pin !== sealing.newestPin()
-    )
-  }
+  const isOldKeyAccepted = (): boolean =>
+    sealing !== undefined && isPinPending(applied.members, memberId, sealing)
   return {
     isExposed: (wrapped: Uint8Array): true | undefined =>
       slots?.of(wrapped).isExposed === true ? true : undefined,
@@ -241,7 +244,7 @@ const makeSlots = Effect.fnUntraced(function* (sealing: KeySealing | undefined) 
       // only after the private key has been encrypted again for the current KEKs.
       const isOwnKeyPast = sealing?.isSealedFor(first.wrapped) ?? true
       const isPast =
-        engine.status().firstIndex > index && isOwnKeyPast && (index === 0 || !isPinPending())
+        engine.status().firstIndex > index && isOwnKeyPast && (index === 0 || !isOldKeyAccepted())
       return { slots: slots.of(first.wrapped).slots, index, isPast, ...definedFields({ own }) }
     }
   }
