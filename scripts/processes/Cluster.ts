@@ -14,6 +14,7 @@ import { answered } from "./Asking.ts"
 import { hangMillis } from "./HangGuard.ts"
 import { keptPorts } from "./KeptPort.ts"
 import * as NodeProcess from "./NodeProcess.ts"
+import * as Quiet from "./Quiet.ts"
 
 /** The cluster did not reach the expected state in time. */
 export class ClusterStuck extends Data.TaggedError("ClusterStuck")<{ readonly message: string }> {}
@@ -52,7 +53,7 @@ export interface Start {
   readonly program?: string | undefined
 }
 
-export type Running = Effect.Success<ReturnType<typeof NodeProcess.serve>>
+export type Running = Effect.Success<ReturnType<typeof NodeProcess.ready>>
 
 /** Polls until `ask` returns a value. Fails after the hang timeout, with `what` in the message. */
 export const until = <A, E, R>(
@@ -119,7 +120,28 @@ const makePlaces = Effect.fnUntraced(function* (options: Options) {
   }
 })
 
-/** Starts every node, and returns when all of them serve. */
+/** Waits for a leader that a majority of the cluster follows in the same term, and returns its name. */
+const leaderAmong = (nodes: ReadonlyMap<string, Running>, memberCount: number) =>
+  until(
+    "leader",
+    Effect.gen(function* () {
+      const answers = yield* Effect.forEach(
+        [...nodes.values()],
+        ({ endpoint }) => Effect.option(statusAt(endpoint)),
+        { concurrency: "unbounded" }
+      )
+      const statuses = answers.flatMap((answer) => (answer._tag === "Some" ? [answer.value] : []))
+      const leading = statuses.filter(({ role }) => role === "Leader")
+      const newest = leading.toSorted((a, b) => b.term - a.term)[0]
+      if (newest === undefined) return undefined
+      const followers = statuses.filter(
+        ({ leader, term }) => leader === newest.memberId && term === newest.term
+      )
+      return 2 * followers.length > memberCount ? newest.nodeName : undefined
+    })
+  )
+
+/** Starts every node, and waits until the cluster is quiet. With another build, waits only until all serve. */
 export const start = Effect.fnUntraced(function* (options: Options) {
   const { endpointOf, peerOf, serveOptions } = yield* makePlaces(options)
   const nodes = new Map<string, Running>()
@@ -142,34 +164,23 @@ export const start = Effect.fnUntraced(function* (options: Options) {
       node.kill(signal)
       return Effect.tap(node.end, (result) => Effect.sync(() => ended.push(result)))
     })
-  yield* Effect.forEach(options.names, (nodeName) => begin(nodeName), { concurrency: "unbounded" })
-
-  /** Waits for a leader that a majority of the cluster follows in the same term, and returns its name. */
-  const leader = until(
-    "leader",
-    Effect.gen(function* () {
-      const answers = yield* Effect.forEach(
-        [...nodes.values()],
-        ({ endpoint }) => Effect.option(statusAt(endpoint)),
-        { concurrency: "unbounded" }
-      )
-      const statuses = answers.flatMap((answer) => (answer._tag === "Some" ? [answer.value] : []))
-      const leading = statuses.filter(({ role }) => role === "Leader")
-      const newest = leading.toSorted((a, b) => b.term - a.term)[0]
-      if (newest === undefined) return undefined
-      const followers = statuses.filter(
-        ({ leader, term }) => leader === newest.memberId && term === newest.term
-      )
-      return 2 * followers.length > options.names.length ? newest.nodeName : undefined
-    })
+  const directoryOf = (nodeName: string) => join(options.directory, nodeName)
+  const quiet = Effect.suspend(() =>
+    Quiet.wait([...nodes].map(([name, { stderr }]) => ({ directory: directoryOf(name), stderr })))
   )
+  yield* Effect.forEach(options.names, (nodeName) => begin(nodeName), { concurrency: "unbounded" })
+  // The earliest releases cannot answer the wait's questions.
+  if (options.program === undefined) yield* quiet
+
   return {
     nodes,
-    leader,
+    leader: leaderAmong(nodes, options.names.length),
+    /** Waits until the running nodes are connected, have caught up, and have replaced their keys. */
+    quiet,
     /** Where each node serves clients, whether it runs or not. */
     endpointOf,
     peerOf,
-    directoryOf: (nodeName: string) => join(options.directory, nodeName),
+    directoryOf,
     /** The exit status and output of each process that was killed or stopped. */
     ended,
     /** Sends a node the signal and waits until it has exited. */

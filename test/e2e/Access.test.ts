@@ -8,6 +8,7 @@ import { assert, describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
 import * as PlainClient from "../../scripts/processes/PlainClient.ts"
+import * as Quiet from "../../scripts/processes/Quiet.ts"
 import * as AccessFile from "../../src/domain/access/AccessFile.ts"
 import * as ProcessCluster from "../support/ProcessCluster.ts"
 import { assertRefused, fresh, json, sealog, temporaryDirectory } from "../support/ProcessSealog.ts"
@@ -52,10 +53,7 @@ describe("clients with access files", () => {
         yield* done("encryption", "enable-storage-envelope", ...socketOf(one))
         yield* done("kv", "put", "other", "1", "--endpoint", two.listen)
 
-        // A node learns the client endpoint of a peer once the two have been connected.
-        yield* Effect.repeat(done("member", "list", "--json", ...socketOf(one)), {
-          until: (members) => members.split('"endpoint"').length === 4
-        })
+        yield* Quiet.wait(all)
         yield* done("access", ...app, ...socketOf(one))
         expect(statSync(appFile).mode & 0o777).toBe(0o600)
         const file = AccessFile.parse(readFileSync(appFile))!

@@ -5,6 +5,7 @@
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import { answered } from "../../scripts/processes/Asking.ts"
+import * as Quiet from "../../scripts/processes/Quiet.ts"
 import * as ProcessCluster from "../support/ProcessCluster.ts"
 import * as Process from "../support/ProcessSealog.ts"
 
@@ -30,11 +31,11 @@ describe("the capability check that precedes encryption", () => {
         )
         const at = ["--endpoint", one.listen]
         const sealog = (...given: ReadonlyArray<string>) => Process.sealog(...given, ...at)
-        yield* answered(
-          Effect.map(sealog("leader", "transfer", "n1"), ({ code }) =>
-            code === 0 ? true : undefined
-          )
+        const letFirstLead = Effect.andThen(
+          Quiet.wait(places),
+          Process.succeed("leader", "transfer", "n1", ...at)
         )
+        yield* letFirstLead
 
         const refused = yield* sealog("encryption", "enable-storage-envelope")
         Process.assertRefused(refused, /n2: its KEK cannot decrypt data keys \d+;/)
@@ -52,11 +53,7 @@ describe("the capability check that precedes encryption", () => {
         yield* started[2].end
         yield* serve(two, "--kek-file", right)
         const third = yield* serve(three, "--kek-file", right)
-        yield* answered(
-          Effect.map(sealog("leader", "transfer", "n1"), ({ code }) =>
-            code === 0 ? true : undefined
-          )
-        )
+        yield* letFirstLead
         third.kill("SIGSTOP")
         const early = yield* sealog("encryption", "enable-raft-envelope", "--dry-run")
         Process.assertRefused(early, /`sealog encryption enable`/)

@@ -27,7 +27,7 @@ describe("a cluster of three processes", () => {
   live("forms, serves through every node, and survives a kill -9 and restart of its leader", () =>
     Effect.gen(function* () {
       const all = yield* places(3)
-      const nodes = yield* bootstrap(all)
+      const nodes = yield* ProcessCluster.serveAll(all)
       const [first] = nodes
       expect(JSON.parse(first!.readyLine)).toMatchObject({ ready: true, peer: all[0]!.peer })
       yield* put(all, "one", "1")

@@ -10,6 +10,7 @@ import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as PlainClient from "../../scripts/processes/PlainClient.ts"
+import * as Quiet from "../../scripts/processes/Quiet.ts"
 import { DataKey } from "../../src/domain/encryption/DataKey.ts"
 import * as RaftEnvelope from "../../src/domain/encryption/RaftEnvelope.ts"
 import * as WrappedDek from "../../src/domain/encryption/WrappedDek.ts"
@@ -41,7 +42,7 @@ class Crashed extends Context.Service<
       yield* before.enableStorageEnvelope
       yield* before.enableRaftEnvelope
       // The change of the node's key ends with an entry, which must not come after the two puts.
-      yield* first.said(/event=PhaseEntered.*event=MembershipChanged/s)
+      yield* Quiet.wait([first])
       yield* stop(first, "SIGTERM")
       yield* replace(`${state}-old`, state)
 

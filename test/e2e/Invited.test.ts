@@ -3,8 +3,8 @@
 import { assert, describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
-import { answered } from "../../scripts/processes/Asking.ts"
 import { atLevel } from "../../scripts/processes/NodeProcess.ts"
+import * as Quiet from "../../scripts/processes/Quiet.ts"
 import * as Level from "../../src/domain/level/Level.ts"
 import * as ProcessCluster from "../support/ProcessCluster.ts"
 import { assertRefused, json, sealog, stop } from "../support/ProcessSealog.ts"
@@ -54,15 +54,9 @@ describe("the admission of nodes to a cluster", () => {
           "--peer-listen",
           five.peer
         ])
-        // A new member starts serving before it becomes a voter.
-        yield* answered(
-          Effect.gen(function* () {
-            const list = yield* sealog("member", "list", "--json", "--endpoint", five.listen)
-            const { members } = json(list) as { readonly members: ReadonlyArray<{ role: string }> }
-            const voters = members.filter(({ role }) => role === "voter")
-            return voters.length === 5 ? true : undefined
-          })
-        )
+        yield* Quiet.wait(all)
+        const list = yield* sealog("member", "list", "--json", "--endpoint", five.listen)
+        expect(json(list)).toMatchObject({ members: Array(5).fill({ role: "voter" }) })
       })
   )
 

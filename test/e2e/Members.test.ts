@@ -6,8 +6,8 @@ import { rm } from "node:fs/promises"
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import { answered } from "../../scripts/processes/Asking.ts"
-import { until } from "../../scripts/processes/Cluster.ts"
 import * as PlainClient from "../../scripts/processes/PlainClient.ts"
+import * as Quiet from "../../scripts/processes/Quiet.ts"
 import * as Endpoint from "../../src/domain/Endpoint.ts"
 import type { NodeName } from "../../src/domain/Ids.ts"
 import { version } from "../../src/domain/Version.ts"
@@ -72,11 +72,8 @@ describe("the commands `member`, `leader` and `status`", () => {
       const again = yield* sealog("member", "add", address)
       assert.strictEqual(again.stdout, "n4 was already member 4, a voter\n")
       assert.strictEqual(yield* tagOf(client.promoteMember(nodeName)), "NotALearner")
-      // The follower learns the client endpoint once it has connected, which may be after the leader has.
-      const listed = yield* until(
-        "connection to every member",
-        Effect.filterOrFail(sealog("member", "list"), ({ stdout }) => !/not connected/.test(stdout))
-      )
+      yield* Quiet.wait([...names.map(cluster.placeOf), newcomer])
+      const listed = yield* sealog("member", "list")
       assert.match(
         listed.stdout,
         new RegExp(`^4 +n4 +voter +${newcomer.peer} +${newcomer.listen}`, "m")

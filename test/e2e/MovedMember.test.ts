@@ -3,6 +3,7 @@ import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import { answered } from "../../scripts/processes/Asking.ts"
 import { keptPorts } from "../../scripts/processes/KeptPort.ts"
+import * as Quiet from "../../scripts/processes/Quiet.ts"
 import * as SessionWriters from "../../scripts/processes/SessionWriters.ts"
 import * as RpcClientSocket from "../../src/layers/client/RpcClientSocket.ts"
 import { copied as copiedTo } from "../support/CopiedDirectory.ts"
@@ -15,18 +16,12 @@ interface Row {
   readonly isConnected: boolean
 }
 
-/** Waits until this node's member list satisfies the predicate. */
-const listed = (listen: string, is: (rows: ReadonlyArray<Row>) => boolean) =>
-  answered(
-    Effect.gen(function* () {
-      const { stdout } = yield* Process.sealog("member", "list", "--json", "--endpoint", listen)
-      const { members } = JSON.parse(stdout) as { readonly members: ReadonlyArray<Row> }
-      return is(members) ? members : undefined
-    })
-  )
-
-const at = (rows: ReadonlyArray<Row>, name: string) =>
-  rows.find(({ nodeName }) => nodeName === name)!
+/** Returns how the node at this place lists the member with this name. */
+const listed = Effect.fnUntraced(function* ({ listen }: ProcessCluster.Place, name: string) {
+  const list = yield* Process.sealog("member", "list", "--json", "--endpoint", listen)
+  const { members } = Process.json(list) as { readonly members: ReadonlyArray<Row> }
+  return members.find(({ nodeName }) => nodeName === name)!
+})
 
 describe("a member that restarts at a new peer address", () => {
   it.live(
@@ -52,19 +47,20 @@ describe("a member that restarts at a new peer address", () => {
         const twin = yield* ProcessCluster.startAt(copy, ["--peer-listen", copied])
         yield* twin.said(/address differs from the address on record/)
         yield* writers.more(5, "the copy")
-        const before = yield* listed(cluster.placeOf(leader!).listen, (rows) => rows.length === 3)
-        assert.deepInclude(at(before, moving), { address: place.peer, isConnected: true })
+        const before = yield* listed(cluster.placeOf(leader!), moving)
+        assert.deepInclude(before, { address: place.peer, isConnected: true })
         twin.kill("SIGKILL")
         yield* twin.end
 
         yield* cluster.end(moving, "SIGTERM")
         yield* writers.more(5, "the stop of one")
         const moved = yield* ProcessCluster.serveAt(place, ["--peer-listen", peer])
-        for (const name of [leader!, other, moving]) {
-          const isThere = (rows: ReadonlyArray<Row>) =>
-            at(rows, moving).address === peer && rows.every(({ isConnected }) => isConnected)
-          yield* listed(cluster.placeOf(name).listen, isThere)
-        }
+        const places = names.map(cluster.placeOf)
+        yield* answered(
+          Effect.filterOrFail(listed(place, moving), ({ address }) => address === peer)
+        )
+        yield* Quiet.wait(places)
+        for (const at of places) assert.strictEqual((yield* listed(at, moving)).address, peer)
         // The quorum now needs the moved member, so writes prove that it is connected to the remaining
         // member.
         yield* cluster.end(other, "SIGKILL")

@@ -8,10 +8,6 @@ import type { NodeName } from "../../src/domain/Ids.ts"
 import * as ProcessCluster from "../support/ProcessCluster.ts"
 import * as Process from "../support/ProcessSealog.ts"
 
-/** Matches a node's log once the node has applied this many membership entries after phase 1 began. */
-const changesInPhaseOne = (count: number) =>
-  new RegExp(`event=PhaseEntered phase=1(?:.*?event=MembershipChanged){${count}}`, "s")
-
 it.live(
   "every cutover dry run passes while enabling encryption replaces the members' TLS node keys",
   () =>
@@ -41,9 +37,6 @@ it.live(
       const clients = yield* Effect.forEach(cluster.names, (name) => cluster.clientOf(name))
       const isWhole = (members: ReadonlyArray<{ readonly isConnected: boolean }>) =>
         members.every(({ isConnected }) => isConnected)
-      for (const { members } of clients) {
-        yield* answered(Effect.map(members, (all) => isWhole(all) || undefined))
-      }
       const use = Effect.forEach(
         clients,
         (client) =>
@@ -58,7 +51,7 @@ it.live(
       )
       const change = Effect.gen(function* () {
         assert.isUndefined((yield* clients[0]!.enableStorageEnvelope).waitsFor)
-        for (const name of cluster.names) yield* cluster.said(name, changesInPhaseOne(3))
+        yield* cluster.quiet
       })
       yield* Effect.raceFirst(use, change)
     })
@@ -77,7 +70,7 @@ it.live(
       // The leader records the new keys a few ticks later. `Trust.test.ts` has this case without timing.
       yield* cluster.end(away, "SIGKILL")
       yield* Fiber.join(enable)
-      yield* cluster.said(others[0]!, changesInPhaseOne(others.length))
+      yield* cluster.quiet
 
       const nodeName = cluster.newcomer.nodeName as NodeName
       yield* cluster.join(cluster.newcomer, others[0])
@@ -106,7 +99,7 @@ it.live(
         const added = yield* Process.sealog(...line)
         assert.strictEqual(added.code, 0, added.stderr)
       }
-      yield* cluster.said("n1", changesInPhaseOne(names.length))
+      yield* cluster.quiet
 
       yield* client.removeSlots(["a"])
       yield* client.removeSlots(["b"])

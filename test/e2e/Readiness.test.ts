@@ -32,7 +32,7 @@ describe("the readiness probe", () => {
         const all = yield* Cluster.places(2)
         const [port] = yield* keptPorts(1)
         const flags = Cluster.bootstrapFlags(all)
-        const founders = yield* Cluster.bootstrap(all)
+        const founders = yield* Cluster.serveAll(all)
         for (const place of all) yield* Cluster.put([place], "a", "1")
         for (const place of all) yield* Cluster.get(place, "a")
         for (const node of founders) yield* Process.stop(node, "SIGTERM")

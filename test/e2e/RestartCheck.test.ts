@@ -4,6 +4,7 @@ import { join } from "node:path"
 import { expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import { restartAlarmsIn, until } from "../../scripts/processes/Cluster.ts"
+import * as Quiet from "../../scripts/processes/Quiet.ts"
 import * as Mount from "../support/Mount.ts"
 import * as ProcessCluster from "../support/ProcessCluster.ts"
 import { json, sealog, stop, succeed } from "../support/ProcessSealog.ts"
@@ -31,6 +32,7 @@ const start = Effect.fnUntraced(function* (count: number) {
       ? [yield* serveAt(all[0]!, flags, sealed)]
       : (yield* ProcessCluster.founded(all, () => flags, sealed)).nodes
   yield* put(all, "before", "1")
+  yield* Quiet.wait(nodes)
   yield* untilCheckPasses(all[0]!)
   return { ...setting, nodes, node: nodes[0]!, place: all[0]! }
 })
@@ -186,12 +188,6 @@ it.live(
   (context) =>
     Effect.gen(function* () {
       const { all, node, place } = yield* start(1)
-      // A new node seals its key in the background, and would write that file to the mount.
-      const keyFile = Effect.sync(() => Fs.readFileSync(join(place.directory, "NODE-KEY")))
-      yield* until(
-        "sealed key",
-        Effect.filterOrFail(keyFile, (bytes) => !bytes.includes("-----BEGIN"))
-      )
       yield* Effect.gen(function* () {
         const mount = yield* Mount.tmpfsAt(place.directory, { sizeMebibytes: 1 })
         context.skip(typeof mount === "string", `cannot mount: ${mount}`)

@@ -7,6 +7,7 @@ import { answered } from "../../scripts/processes/Asking.ts"
 import { keptPorts } from "../../scripts/processes/KeptPort.ts"
 import * as NodeProcess from "../../scripts/processes/NodeProcess.ts"
 import { keepsCompiled } from "../../scripts/processes/ProgramRun.ts"
+import * as Quiet from "../../scripts/processes/Quiet.ts"
 import * as Manual from "../support/Manual.ts"
 import { sealog, stop, temporaryDirectory } from "../support/ProcessSealog.ts"
 
@@ -65,7 +66,8 @@ it.live("embedded members form one cluster again after the manual's restore", ()
       const options = `${peerListen(name)}, join: "${invitation}"`
       joined.push(yield* serve(name, member.replace(/bootstrap: .*/, options)))
     }
-    yield* output(/( voter +(Leader|Follower).*){3}/s, "n1", "status")
+    yield* Quiet.wait(names.map((name) => ({ directory: join(folder, `member-${name}`) })))
+    expect((yield* at("n1", "status")).stdout).toMatch(/( voter +(Leader|Follower).*){3}/s)
     for (const node of joined) expect(yield* logOf(node)).not.toContain(loneWarning)
     expect(yield* logOf(first)).toContain(loneWarning)
 

@@ -5,7 +5,6 @@ import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import * as Redacted from "effect/Redacted"
-import { answered } from "../../scripts/processes/Asking.ts"
 import * as NodeProcess from "../../scripts/processes/NodeProcess.ts"
 import * as ReleasedPrograms from "../../scripts/processes/ReleasedPrograms.ts"
 import * as SessionWriters from "../../scripts/processes/SessionWriters.ts"
@@ -143,15 +142,9 @@ describe("an encrypted cluster of the third release", () => {
         const writers = yield* SessionWriters.start([endpoints], { access: access.content })
         const runs = restartsOf(cluster, writers)
         const putToken = Process.sealog("kv", "put", "token", "ada", "--ttl", "1d", ...asApp)
-        const allConnected = answered(
-          Effect.map(
-            Process.sealog("status", "--check", ...atFirst),
-            ({ code }) => code === 0 || undefined
-          )
-        )
 
         for (const name of names) yield* runs(name, now, "a step of the first upgrade")
-        yield* allConnected
+        yield* cluster.quiet
         for (const line of [["check"], ["encryption", "scrub", "--again"], ["compact"]]) {
           yield* Process.succeed(...line, ...atFirst)
         }
@@ -169,7 +162,7 @@ describe("an encrypted cluster of the third release", () => {
           if (name !== first) continue
           Process.assertRefused(yield* finishUpgrade(...atFirst), /CapabilityCheckFailed/)
         }
-        yield* allConnected
+        yield* cluster.quiet
         assert.deepStrictEqual(Process.json(yield* finishUpgrade(...atFirst)), {
           level: Level.newest,
           wasAlreadyActive: false

@@ -7,10 +7,10 @@ import { readFileSync, rmSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
 import { assert, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
-import { answered } from "../../scripts/processes/Asking.ts"
+import * as Quiet from "../../scripts/processes/Quiet.ts"
 import * as PeerKeysFile from "../../src/layers/storage/PeerKeysFile.ts"
 import * as ProcessCluster from "../support/ProcessCluster.ts"
-import { assertRefused, json, sealog, stop } from "../support/ProcessSealog.ts"
+import { assertRefused, sealog, stop } from "../support/ProcessSealog.ts"
 
 type Place = ProcessCluster.Place
 
@@ -29,18 +29,9 @@ it.live(
         ...["--join", invitation],
         ...["--peer-listen", four.peer]
       ])
-      yield* answered(
-        Effect.gen(function* () {
-          const list = yield* sealog("member", "list", "--json", "--endpoint", two.listen)
-          const { members } = json(list) as {
-            readonly members: ReadonlyArray<{ readonly nodeName: string; readonly role: string }>
-          }
-          return members.find(({ nodeName }) => nodeName === "n4")?.role === "voter" || undefined
-        })
-      )
-      // The leader then needs n4 for a majority, and may not be connected to it yet.
-      const remove = sealog("member", "remove", "n1", "--endpoint", two.listen)
-      yield* answered(Effect.map(remove, ({ code }) => code === 0 || undefined))
+      yield* Quiet.wait([one, two, four])
+      const removed = yield* sealog("member", "remove", "n1", "--endpoint", two.listen)
+      assert.strictEqual(removed.code, 0, removed.stderr)
       yield* ProcessCluster.put([two, four], "b", "2")
       for (const node of [nodes[0]!, nodes[1]!]) yield* stop(node, "SIGKILL")
 

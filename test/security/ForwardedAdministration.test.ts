@@ -5,7 +5,6 @@ import { join } from "node:path"
 import { assert, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as RpcClient from "effect/rpc/RpcClient"
-import { answered } from "../../scripts/processes/Asking.ts"
 import * as MemberRequests from "../support/MemberRequests.ts"
 import * as ProcessCluster from "../support/ProcessCluster.ts"
 import { sealog } from "../support/ProcessSealog.ts"
@@ -18,12 +17,7 @@ it.live(
       const { nodes } = yield* ProcessCluster.founded(all)
       const isLeader = (place: ProcessCluster.Place) =>
         Effect.map(ProcessCluster.statusOf(place), ({ role }) => role === "Leader")
-      const leaderAt = yield* answered(
-        Effect.map(Effect.forEach(all, isLeader), (leads) => {
-          const at = leads.indexOf(true)
-          return at < 0 ? undefined : at
-        })
-      )
+      const leaderAt = (yield* Effect.forEach(all, isLeader)).indexOf(true)
       const follower = all[(leaderAt + 1) % all.length]!
       const finished = yield* sealog("upgrade", "finish", "--endpoint", follower.listen)
       assert.strictEqual(finished.code, 0, finished.stderr)

@@ -16,6 +16,7 @@ import {
   start as startProcess
 } from "../../scripts/processes/NodeProcess.ts"
 import * as PlainClient from "../../scripts/processes/PlainClient.ts"
+import * as Quiet from "../../scripts/processes/Quiet.ts"
 import * as Endpoint from "../../src/domain/Endpoint.ts"
 import type { NodeName } from "../../src/domain/Ids.ts"
 import { fresh, json, sealog, serve, temporaryDirectory } from "./ProcessSealog.ts"
@@ -83,11 +84,22 @@ export const joinFlags = (place: Place, member: Place): ReadonlyArray<string> =>
 
 export type ClusterNode = Effect.Success<ReturnType<typeof serveAt>>
 
-/** Starts all nodes concurrently, because no node serves until all of them are up. */
-export const bootstrap = (all: ReadonlyArray<Place>, launch: Launch = {}) =>
-  Effect.forEach(all, (place) => serveAt(place, bootstrapFlags(all), launch), {
+/**
+ * Starts all nodes concurrently, because no founder serves until all of them are up. Returns as soon as they
+ * serve, so it is for tests of a cluster that is not quiet yet.
+ */
+export const serveAll = (
+  all: ReadonlyArray<Place>,
+  flagsOf: (place: Place) => ReadonlyArray<string> = () => bootstrapFlags(all),
+  launch: Launch = {}
+) =>
+  Effect.forEach(all, (place) => serveAt(place, flagsOf(place), launch), {
     concurrency: "unbounded"
   })
+
+/** Bootstraps the nodes, and waits until the cluster is quiet. */
+export const bootstrap = (all: ReadonlyArray<Place>, launch: Launch = {}) =>
+  Effect.tap(serveAll(all, undefined, launch), Quiet.wait)
 
 interface Status {
   readonly role: string
@@ -134,7 +146,7 @@ export const addMember = Effect.fnUntraced(function* (
   }
 })
 
-/** Bootstraps the nodes with a shared secret, and waits until all of them serve. */
+/** Bootstraps the nodes with a shared secret, and waits until the cluster is quiet. */
 export const founded = Effect.fnUntraced(function* (
   all: ReadonlyArray<Place>,
   extraFlags: (place: Place) => ReadonlyArray<string> = () => [],
@@ -144,11 +156,8 @@ export const founded = Effect.fnUntraced(function* (
   const result = yield* sealog("secret", "generate", "--out", secret)
   assert.strictEqual(result.code, 0, result.stderr)
   const flags = [...bootstrapFlags(all), "--bootstrap-secret", secret]
-  const nodes = yield* Effect.forEach(
-    all,
-    (place) => serveAt(place, [...flags, ...extraFlags(place)], launch),
-    { concurrency: "unbounded" }
-  )
+  const nodes = yield* serveAll(all, (place) => [...flags, ...extraFlags(place)], launch)
+  yield* Quiet.wait(nodes)
   return { flags, nodes, secret }
 })
 
@@ -161,19 +170,7 @@ export const invited = Effect.fnUntraced(function* ({ listen }: Place) {
 
 const endpointOf = ({ listen }: Place): Endpoint.Endpoint => Endpoint.parse(listen)!
 
-/** Waits until this node is connected to `count` other nodes. */
-const reachesOthers = (place: Place, count: number) =>
-  answered(
-    Effect.scoped(
-      Effect.gen(function* () {
-        const { statusSurvey } = yield* PlainClient.connect(endpointOf(place))
-        const others = yield* Effect.timeout(statusSurvey, 2_000)
-        return others.length === count ? true : undefined
-      })
-    )
-  )
-
-/** Starts three voters and reserves a place for a fourth node, `newcomer`. */
+/** Starts three voters, as `Cluster.start` does, and reserves a place for a fourth node, `newcomer`. */
 export const start = Effect.fnUntraced(function* (
   options: { readonly kekFile?: string; readonly program?: string; readonly launch?: Launch } = {}
 ) {
@@ -193,12 +190,6 @@ export const start = Effect.fnUntraced(function* (
     )
   })
   const { nodes } = cluster
-  // The earliest releases do not support the status survey.
-  if (options.program === undefined) {
-    yield* Effect.forEach(founders, (place) => reachesOthers(place, founders.length - 1), {
-      concurrency: "unbounded"
-    })
-  }
   const placeOf = (name: string) => all.find(({ nodeName }) => nodeName === name)!
 
   return {
@@ -243,7 +234,8 @@ export const start = Effect.fnUntraced(function* (
     attempt: (name: string, flags: ReadonlyArray<string>, program?: string) =>
       startAt(placeOf(name), flags, { program }),
     signal: (name: string, signal: NodeJS.Signals) => nodes.get(name)!.kill(signal),
-    end: cluster.end
+    end: cluster.end,
+    quiet: cluster.quiet
   }
 })
 
