@@ -79,7 +79,7 @@ interface Running {
 export class ChildWalker {
   /** LMDB's own count of rows, for each table that a walk could open. */
   readonly rowCounts = new Map<string, number>()
-  private readonly path: string
+  readonly path: string
   private running: Running | undefined
   private isClosed = false
 

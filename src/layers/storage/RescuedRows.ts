@@ -2,8 +2,9 @@
  * Copies the reachable rows of a damaged state file into a new file, whose pages are sound (SPEC §26). The
  * rows keep their stored bytes, so this needs no key, and their readers still verify them.
  *
- * A table is walked from both ends, and then from keys inside each remaining gap. In a table of names, an
- * empty row stands for each gap. That row fails its checksum, so a key in the gap does not look absent.
+ * A table is walked from both ends, and then from the borders of the leaves inside each remaining gap. In a
+ * table of names, an empty row stands for each gap. That row fails its checksum, so a key in the gap does not
+ * look absent.
  * Proof: `test/layers/operations/Rescue.test.ts`.
  */
 import { statSync, truncateSync } from "node:fs"
@@ -17,6 +18,7 @@ import { prefixOf, type StoredTable, storedTables } from "../../domain/names/Sto
 import { DataDirectoryFailure } from "../../domain/state/Errors.ts"
 import * as FormatVersion from "../../domain/state/FormatVersion.ts"
 import { ChildWalker, type Walk, type WalkedRow } from "./ChildWalker.ts"
+import * as LeafBorders from "./LeafBorders.ts"
 import * as LmdbEnvironment from "./LmdbEnvironment.ts"
 import * as LmdbFile from "./LmdbFile.ts"
 import * as LmdbHeader from "./LmdbHeader.ts"
@@ -40,7 +42,7 @@ interface Gap {
 /** The search inside the gaps of one table starts at most this many walks. Each can cost a process. */
 const searchesMax = 4_096
 const searchedTables: ReadonlyArray<StoredTable> = ["kv", "names", "leases"]
-const sharesPerGap = 8n
+const searchesPerGap = 32
 const doubtfulBytesMax = 64 * Limits.mebibyte
 
 type Target = Omit<LmdbEnvironment.Options<StoredTable>, "environment" | "tables"> & {
@@ -168,21 +170,33 @@ class TableCopy {
 
   /** Copies the rows that lie between damaged pages. Returns the gaps that remain. */
   private async search(first: Gap): Promise<ReadonlyArray<Gap>> {
-    const gaps = new Set([first])
-    let remaining = searchedTables.includes(this.table) ? searchesMax : 0
-    for (const gap of gaps) {
+    if (!searchedTables.includes(this.table)) return [first]
+    const file = LmdbFile.dataFileOf(this.walker.path)
+    const gaps = new Map([[first, await LeafBorders.read(file, (key) => isInside(first, key))]])
+    let remaining = searchesMax
+    for (const [gap, borders] of gaps) {
       const { after, before } = gap
-      for (const start of keysInside(gap)) {
+      const tried = new Set<string>()
+      for (const start of sampleOf(borders)) {
         if (remaining-- <= 0) break
+        tried.add(start)
         const highest = await this.walk({ reverse: false, start, end: before })
         const lowest = await this.walk({ reverse: true, start: highest ?? start, end: after })
         if (highest === undefined && lowest === undefined) continue
         gaps.delete(gap)
-        gaps.add({ after, before: lowest ?? start }).add({ after: highest ?? start, before })
+        for (const part of [
+          { after, before: lowest ?? start },
+          { after: highest ?? start, before }
+        ]) {
+          gaps.set(
+            part,
+            borders.filter((key) => isInside(part, key) && !tried.has(key))
+          )
+        }
         break
       }
     }
-    return [...gaps]
+    return [...gaps.keys()]
   }
 
   /**
@@ -247,21 +261,14 @@ class TableCopy {
   }
 }
 
-/** Returns evenly spaced keys, which suit random ids, and the borders of prefixes, which suit text. */
-function keysInside({ after = "", before = "ff".repeat(8) }: Gap): ReadonlyArray<string> {
-  let shared = 0
-  while (shared < after.length && before.startsWith(after.slice(0, shared + 2))) shared += 2
-  const numberOf = (key: string): bigint =>
-    BigInt(`0x${key.slice(shared, shared + 12).padEnd(12, "0")}`)
-  const [low, high] = [numberOf(after), numberOf(before)]
-  const keys: Array<string> = []
-  for (let share = 1n; share < sharesPerGap; share++) {
-    const number = low + ((high - low) * share) / sharesPerGap
-    keys.push(after.slice(0, shared) + number.toString(16).padStart(12, "0"))
-  }
-  for (let length = shared + 2; length <= shared + 16; length += 2) {
-    if (length < after.length) keys.push(`${after.slice(0, length)}ff`)
-    if (length < before.length) keys.push(before.slice(0, length))
-  }
-  return keys.filter((key) => after < key && key < before)
+const isInside = ({ after = "", before }: Gap, key: string): boolean =>
+  after < key && (before === undefined || key < before)
+
+/** Returns evenly spaced keys, so that one wide gap cannot use up all searches. */
+function sampleOf(keys: ReadonlyArray<string>): ReadonlyArray<string> {
+  const count = Math.min(keys.length, searchesPerGap)
+  return Array.from(
+    { length: count },
+    (_, at) => keys[Math.floor(((at + 0.5) * keys.length) / count)]!
+  )
 }

@@ -57,6 +57,20 @@ describe.each([false, true])("with a damaged state file (encrypted: %s)", (isEnc
       })
   )
 
+  it.live("`recover --skip-damaged` rescues each sound LMDB page between two zeroed ones", () =>
+    Effect.gen(function* () {
+      const { directory, state } = yield* setUp(isEncrypted)
+      const leaves = pagesInUse(fs.readFileSync(state), 8192).filter(
+        ({ what }) => what === "leaf of kv"
+      )
+      const places = [...leaves.keys()].filter((place) => place % 2 === 0)
+      zero(state, "leaf of kv", ...places)
+      // A leaf's header is followed by two bytes for each of its rows.
+      const zeroedCount = places.reduce((sum, place) => sum + (leaves[place]!.gap[0] - 24) / 2, 0)
+      expect((yield* recover(directory)).lostCount).toBe(zeroedCount)
+    })
+  )
+
   it.live(
     "`recover` rescues every key although an LMDB page of the history is zeroed, and does not change source files behind symbolic links",
     () =>
