@@ -9,7 +9,6 @@ import { AuditApi } from "../../domain/api/AuditApi.ts"
 import { CheckApi } from "../../domain/api/CheckApi.ts"
 import { PurgeApi } from "../../domain/api/PurgeApi.ts"
 import { ScrubApi } from "../../domain/api/ScrubApi.ts"
-import { NodeStopped } from "../../domain/engine/Errors.ts"
 import { Audit } from "../../services/cleanup/Audit.ts"
 import { AuditSurvey } from "../../services/cleanup/AuditSurvey.ts"
 import { ClusterScrub } from "../../services/cleanup/ClusterScrub.ts"
@@ -20,16 +19,12 @@ import { IntegritySurvey } from "../../services/integrity/IntegritySurvey.ts"
 import { RpcDrain } from "./Drain.ts"
 import * as Requests from "./Requests.ts"
 
-/** How often a running audit checks whether the node is stopping. */
-const pauseMillis = 250
-
-const makeUntilStopped = Effect.map(RpcDrain, ({ isDraining }) => {
-  const failWhenStopping = Effect.sleep(pauseMillis).pipe(
-    Effect.repeat({ until: isDraining }),
-    Effect.andThen(Effect.fail(new NodeStopped({ reason: "it is shutting down" })))
-  )
-  return <A, E>(work: Effect.Effect<A, E>) => Effect.raceFirst(work, failWhenStopping)
-})
+const makeUntilStopped = Effect.map(
+  RpcDrain,
+  ({ draining }) =>
+    <A, E>(work: Effect.Effect<A, E>) =>
+      Effect.raceFirst(work, draining)
+)
 
 export const audit = AuditApi.toLayer(
   Effect.gen(function* () {

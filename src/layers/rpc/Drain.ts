@@ -23,8 +23,6 @@ export class RpcDrain extends Context.Service<
     readonly count: <A, E, R>(exchange: Effect.Effect<A, E, R>) => Effect.Effect<A, E, R>
     /** Returns the error for a new request, once draining has begun. */
     readonly refusal: () => NodeStopped | undefined
-    /** Returns true once draining has begun. */
-    readonly isDraining: () => boolean
     /**
      * Fails when draining begins. To end a watch or another endless request at shutdown, race the request
      * against this effect.
@@ -58,7 +56,6 @@ const make = Effect.gen(function* () {
         return Effect.ensuring(exchange, end)
       }),
     refusal: () => (isDraining ? stopping : undefined),
-    isDraining: () => isDraining,
     draining: Effect.andThen(drainStarted.await, Effect.fail(stopping)),
     drain: Effect.suspend(() => {
       isDraining = true

@@ -95,7 +95,7 @@ export const make = Effect.gen(function* () {
       // A leader that is shutting down does not start forwarded requests.
       return Effect.suspend(
         (): Effect.Effect<A, Exclude<E, AccessDenied> | NodeStopped | NotLeader, R> =>
-          drain.isDraining()
+          drain.refusal() !== undefined
             ? notLeader
             : withNodeName(Effect.provideService(request, ForwardedRequest, true))
       )
