@@ -141,7 +141,7 @@ const leaderAmong = (nodes: ReadonlyMap<string, Running>, memberCount: number) =
     })
   )
 
-/** Starts every node, and waits until the cluster is quiet. With another build, waits only until all serve. */
+/** Starts every node, and waits until the cluster is quiet. With another build, only until all serve. */
 export const start = Effect.fnUntraced(function* (options: Options) {
   const { endpointOf, peerOf, serveOptions } = yield* makePlaces(options)
   const nodes = new Map<string, Running>()

@@ -57,9 +57,9 @@ const viewOf = ({ directory, stderr }: Node) =>
   }).pipe(Effect.scoped, Effect.timeout(viewMillisMax))
 
 /**
- * Waits until these nodes follow one leader, reach each other, have replaced their node keys, and have applied
- * what the leader had in its log by then. Members that are not in `nodes` may be down. Clients may go on
- * writing.
+ * Waits until these nodes follow one leader, reach each other, have replaced their node keys, and have
+ * applied what the leader had in its log by then. Members that are not in `nodes` may be down. Clients may go
+ * on writing.
  */
 export const wait = (nodes: ReadonlyArray<Node>): Effect.Effect<void, NotQuiet> =>
   Effect.suspend(() => {
@@ -138,7 +138,7 @@ function isReplacingKey({ encryption, isKeyPlaintext, log, members, status }: Vi
   if (isKeyPlaintext || encryption.isKeyChangePending || encryption.kek?.isPast === false)
     return true
   if (members.length > 1) return false
-  // A sole member reports no pending change, because no peer depends on its key. It still records the new pin.
+  // A sole member reports no pending change, because no peer needs its key. It still records the new pin.
   if (log === undefined) throw new Error(`the wait needs the log of ${status.nodeName}`)
   return /event=PhaseEntered/.test(log) && !/event=PhaseEntered.*event=MembershipChanged/s.test(log)
 }

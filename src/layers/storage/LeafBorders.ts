@@ -1,9 +1,9 @@
 /**
- * Collects the keys in the branch pages of an LMDB file. Each leaf page, except the first of its table, begins
- * at such a key, so these keys lead to the sound leaves between damaged ones (SPEC §26).
+ * Collects the keys in the branch pages of an LMDB file. Each leaf page, except the first of its table,
+ * begins at such a key, so these keys lead to the sound leaves between damaged ones (SPEC §26).
  *
- * The file is read from front to back, not along its trees, so damage cannot lead the search astray. Some keys
- * therefore come from other tables or from older commits, which costs only a walk that finds nothing new.
+ * The file is read from front to back, not along its trees, so damage cannot lead the search astray. Some
+ * keys therefore come from other tables or from older commits, which costs only a needless walk.
  * Proof: `test/layers/operations/Rescue.test.ts`.
  */
 import { createReadStream } from "node:fs"
