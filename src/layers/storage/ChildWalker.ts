@@ -16,6 +16,8 @@ export interface Walk {
   readonly start?: string | undefined
   /** The walk ends before this key. */
   readonly end?: string | undefined
+  /** The walk ends after this many rows. */
+  readonly rowsMax?: number
   /** The walk only reads the table's count of rows. */
   readonly isCountOnly?: boolean
 }
@@ -43,7 +45,7 @@ const limit = fs.statSync(path + "/data.mdb").size / 8
 const tables = {}
 let root
 require("node:readline").createInterface({ input: process.stdin }).on("line", (line) => {
-  const { end, isCountOnly, reverse, start, table: name } = JSON.parse(line)
+  const { end, isCountOnly, reverse, rowsMax, start, table: name } = JSON.parse(line)
   let cursor
   let ending = "end"
   try {
@@ -51,7 +53,7 @@ require("node:readline").createInterface({ input: process.stdin }).on("line", (l
     const table = (tables[name] ??= root.openDB({ name, create: false, ...options }))
     say("count " + table.getStats().entryCount)
     if (isCountOnly) return say("end")
-    const range = { start: bytesOf(start), end: bytesOf(end), reverse, limit }
+    const range = { start: bytesOf(start), end: bytesOf(end), reverse, limit: rowsMax ?? limit }
     cursor = table.getRange(range)[Symbol.iterator]()
     for (let next = cursor.next(); !next.done; next = cursor.next()) {
       const { key, value } = next.value

@@ -43,6 +43,8 @@ interface Gap {
 const searchesMax = 4_096
 const searchedTables: ReadonlyArray<StoredTable> = ["kv", "names", "leases"]
 const searchesPerGap = 32
+/** A damaged page shows at most a few rows of other pages before its walk ends. */
+const straysMax = 8
 const doubtfulBytesMax = 64 * Limits.mebibyte
 
 type Target = Omit<LmdbEnvironment.Options<StoredTable>, "environment" | "tables"> & {
@@ -208,6 +210,7 @@ class TableCopy {
     let doubtful: Array<WalkedRow> = []
     let doubtfulBytes = 0
     let previous: string | undefined
+    const lastKeys: Array<string> = []
     const settle = (next: string | undefined): void => {
       for (const row of doubtful) {
         const isBetween =
@@ -228,11 +231,32 @@ class TableCopy {
       this.add(row)
       settle(row.key)
       previous = row.key
+      if (lastKeys.push(row.key) > straysMax + 1) lastKeys.shift()
     })
     this.hasMetDamage ||= isBroken
     settle(walk.end)
     this.flush()
-    return previous && walk.start && precedes(previous, walk.start) ? undefined : previous
+    const farthest = await this.lastInStep(walk, lastKeys)
+    return farthest && walk.start && precedes(farthest, walk.start) ? undefined : farthest
+  }
+
+  /**
+   * Returns the last of these keys that the walk reached without skipping a row. A damaged page can point at
+   * a sound row far away, and the rows before that one must not count as copied.
+   */
+  private async lastInStep(
+    { reverse, start }: Omit<Walk, "table">,
+    keys: ReadonlyArray<string>
+  ): Promise<string | undefined> {
+    for (const [at, key] of [...keys.entries()].reverse()) {
+      let hasSkipped = false
+      const back = { reverse: !reverse, start: key, end: keys[at - 1] ?? start, rowsMax: 2 }
+      await this.walker.walk({ ...back, table: this.table }, (row) => {
+        hasSkipped ||= row.isConfirmed && row.key !== key
+      })
+      if (!hasSkipped) return key
+    }
+    return undefined
   }
 
   /** A damaged key can equal a sound one. The checksum decides between them, and then the lookup. */

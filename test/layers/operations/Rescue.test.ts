@@ -41,6 +41,13 @@ const recover = (directory: string, flags = ["--skip-damaged"]) =>
 
 const whole = { code: 0, keyCount, lostCount: 0, lost: [], lostRecords: [] }
 
+const leavesOf = (state: string) =>
+  pagesInUse(fs.readFileSync(state), 8192).filter(({ what }) => what === "leaf of kv")
+
+/** A leaf's header is followed by two bytes for each of its rows. */
+const rowCountOf = (leaves: ReturnType<typeof leavesOf>, places: ReadonlyArray<number>) =>
+  places.reduce((sum, place) => sum + (leaves.at(place)!.gap[0] - 24) / 2, 0)
+
 describe.each([false, true])("with a damaged state file (encrypted: %s)", (isEncrypted) => {
   it.live(
     "`recover --skip-damaged` rescues the keys outside the zeroed LMDB pages, and counts the lost keys",
@@ -60,15 +67,32 @@ describe.each([false, true])("with a damaged state file (encrypted: %s)", (isEnc
   it.live("`recover --skip-damaged` rescues each sound LMDB page between two zeroed ones", () =>
     Effect.gen(function* () {
       const { directory, state } = yield* setUp(isEncrypted)
-      const leaves = pagesInUse(fs.readFileSync(state), 8192).filter(
-        ({ what }) => what === "leaf of kv"
-      )
+      const leaves = leavesOf(state)
       const places = [...leaves.keys()].filter((place) => place % 2 === 0)
       zero(state, "leaf of kv", ...places)
-      // A leaf's header is followed by two bytes for each of its rows.
-      const zeroedCount = places.reduce((sum, place) => sum + (leaves[place]!.gap[0] - 24) / 2, 0)
-      expect((yield* recover(directory)).lostCount).toBe(zeroedCount)
+      expect((yield* recover(directory)).lostCount).toBe(rowCountOf(leaves, places))
     })
+  )
+
+  it.live.each([
+    { damaged: 2, zeroed: [3], source: 8 },
+    { damaged: 0, zeroed: [1], source: 8 },
+    { damaged: -3, zeroed: [0, -4], source: -9 }
+  ])(
+    "`recover --skip-damaged` skips no sound page if leaf $damaged shows a row of a distant leaf",
+    ({ damaged, source, zeroed }) =>
+      Effect.gen(function* () {
+        const { directory, state } = yield* setUp(isEncrypted)
+        const leaves = leavesOf(state)
+        zero(state, "leaf of kv", ...zeroed)
+        const file = fs.readFileSync(state)
+        const [to, from] = [damaged, source].map((place) => 8192 * leaves.at(place)!.number)
+        // The page keeps its number, and shows only the first row of the other page.
+        file.copy(file, to! + 8, from! + 8, from! + 8192)
+        file.writeUInt16LE(2, to! + 20)
+        fs.writeFileSync(state, file)
+        expect((yield* recover(directory)).lostCount).toBe(rowCountOf(leaves, [damaged, ...zeroed]))
+      })
   )
 
   it.live(
