@@ -59,7 +59,7 @@ function adviceOnDamage(members: ReadonlyArray<CheckedMember>, isHalted: boolean
 }
 
 const silence =
-  "a member does not answer while it rebuilds its state, from `RebuildStarted` to `StateRebuilt` in its log"
+  "if a member is rebuilding its state, it does not answer from `RebuildStarted` to `StateRebuilt` in its log"
 
 function conclusionOf(check: ClusterCheck, isHalted: boolean): string {
   const { comparedCount, isClean, isConfirmed, members, writtenCount } = check
@@ -74,7 +74,7 @@ function conclusionOf(check: ClusterCheck, isHalted: boolean): string {
   }
   if (!isConfirmed) return "The check is incomplete: no leader has confirmed this list of members."
   if (!isClean)
-    return `The check is incomplete, because not every member was checked. Check again later: ${silence}.`
+    return `The check is incomplete, because not every member was checked. Check again later; ${silence}.`
   if (members.length === 1) return "No damage was found. There is no other member to compare with."
   const skipped = writtenCount === 0 ? "" : `, and ${writtenCount} were being written`
   return `No damage was found. ${comparedCount} rows are equal on all members${skipped}.`

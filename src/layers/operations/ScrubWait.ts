@@ -21,7 +21,7 @@ export type Waiting = {
    * - `quorum`: a leader, which needs a majority of the voters.
    * - `answer`: members that do not answer.
    * - `catchUp`: members that lag behind the leader.
-   * - `readers`: a backup, an audit or a snapshot transfer that still reads a member's old state file.
+   * - `readers`: the removal of a member's old state file, which a backup or another reader can delay.
    * - `otherScrub`: a scrub that another caller has started.
    */
   readonly waitsFor: "quorum" | "answer" | "catchUp" | "readers" | "otherScrub"
@@ -42,7 +42,7 @@ export function textOf({ nodeNames, waitsFor }: Waiting): string {
     quorum: "a leader, which needs a majority of the voters",
     answer: `an answer from ${names}`,
     catchUp: `${names} to catch up with the leader`,
-    readers: `a backup, an audit or a snapshot transfer that still reads the old state file of ${names}`,
+    readers: `the removal of the old state file of ${names}, which a backup, an audit or a snapshot transfer can delay`,
     otherScrub: `another scrub, which is running on ${names}`
   }
   return `waiting for ${texts[waitsFor]}`

@@ -195,7 +195,7 @@ export const warningsOf = (
 ): ReadonlyArray<string> => [
   ...(isEncrypted === false
     ? [
-        `the store in ${directory} is not encrypted: its data come from a cluster that had not finished an encryption, so values and new writes can lie on disk in plaintext. To encrypt it, start the node with a KEK, and run \`sealog encryption enable\`, or \`encryptEverything\` in a program`
+        `the store in ${directory} is not encrypted: its data come from a cluster that was not fully encrypted, so values and new writes can lie on disk in plaintext. To encrypt it, start the node with a KEK, and run \`sealog encryption enable\`, or \`encryptEverything\` in a program`
       ]
     : []),
   ...(fingerprint === undefined ? [] : FingerprintChange.warningsOf(slots, fingerprint))
