@@ -55,7 +55,8 @@ describe("a series of simulated power losses", () => {
         expect(report[kind]).toBeGreaterThan(0)
         expect(Campaign.shortcomings(report)).not.toEqual([])
         expect(findings.join()).toMatch(/--recording .* --seed \d+ --image \d+/)
-        if (bug === "namesSplit") expect(findings.join()).toMatch(/name tree|\(missing\)/)
+        if (bug === "namesSplit")
+          expect(findings.join()).toMatch(/name tree|a name and its row|\(missing\)/)
       })
     )
   }

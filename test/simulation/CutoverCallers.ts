@@ -262,7 +262,8 @@ const life = (world: World, number: number) =>
 const verify = (world: World) =>
   Effect.gen(function* () {
     yield* ready
-    yield* Effect.flatMap(RaftEngine, (engine) => engine.sealingReady)
+    // Every life can end before the data keys exist, and the node then has nothing to register for.
+    if ((yield* Applier).sidecar.active.raft !== 0) yield* (yield* RaftEngine).sealingReady
     expect((yield* QuiescenceBarrier).state().isClosed).toBe(false)
     const wasCutOver = (yield* Applier).sidecar.raftEnvelopeCutoverIndex
     expect(wasCutOver).toBe(firstMarker(world.disk) ?? 0)
