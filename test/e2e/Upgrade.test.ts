@@ -142,9 +142,13 @@ describe("an encrypted cluster of the third release", () => {
         const writers = yield* SessionWriters.start([endpoints], { access: access.content })
         const runs = restartsOf(cluster, writers)
         const putToken = Process.sealog("kv", "put", "token", "ada", "--ttl", "1d", ...asApp)
+        const passesCheck = Effect.andThen(
+          cluster.quiet,
+          Process.succeed("status", "--check", ...atFirst)
+        )
 
         for (const name of names) yield* runs(name, now, "a step of the first upgrade")
-        yield* cluster.quiet
+        yield* passesCheck
         for (const line of [["check"], ["encryption", "scrub", "--again"], ["compact"]]) {
           yield* Process.succeed(...line, ...atFirst)
         }
@@ -162,7 +166,7 @@ describe("an encrypted cluster of the third release", () => {
           if (name !== first) continue
           Process.assertRefused(yield* finishUpgrade(...atFirst), /CapabilityCheckFailed/)
         }
-        yield* cluster.quiet
+        yield* passesCheck
         assert.deepStrictEqual(Process.json(yield* finishUpgrade(...atFirst)), {
           level: Level.newest,
           wasAlreadyActive: false
