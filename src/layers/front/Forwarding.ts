@@ -4,7 +4,7 @@
  * This node only relays the request; the leader checks, encrypts and proposes it. A forwarded request is
  * never forwarded again. This module never retries, so after `LeaderLost` the caller decides whether to
  * retry.
- * Proof: `test/layers/front/Forwarding.test.ts`.
+ * Proof: `test/layers/front/Forwarding.test.ts`, `WaitingCost.test.ts`.
  */
 import * as Effect from "effect/Effect"
 import type { RpcClientError } from "effect/rpc/RpcClientError"
@@ -13,7 +13,7 @@ import type { AccessDenied } from "../../domain/grants/Errors.ts"
 import type { MemberId } from "../../domain/Ids.ts"
 import { ForwardedRequest } from "../../services/front/ForwardedRequest.ts"
 import { type Member, MemberConnection } from "../../services/front/MemberConnection.ts"
-import { NodeStatus, unreadyOf } from "../../services/node/NodeStatus.ts"
+import { briefOf, NodeStatus, unreadyOf } from "../../services/node/NodeStatus.ts"
 import { stillAllowed } from "../../services/rpc/RequestCaller.ts"
 import * as ForwardedOutcome from "./ForwardedOutcome.ts"
 
@@ -55,7 +55,7 @@ const failWhenLost = Effect.fnUntraced(function* (
   let deposedMillis = 0
   for (let waitedMillis = 0; waitedMillis < boundMillis; waitedMillis += pollMillis) {
     yield* Effect.sleep(Math.min(pollMillis, boundMillis - waitedMillis))
-    const successor = node.read().leader
+    const successor = briefOf(node).leader
     const isDeposed = successor !== undefined && successor !== leader
     deposedMillis = isDeposed ? deposedMillis + pollMillis : 0
     if (deposedMillis > deposedMillisMax) {

@@ -17,7 +17,7 @@ import { ClusterAdmin } from "../../services/administration/ClusterAdmin.ts"
 import { ForwardedRequest } from "../../services/front/ForwardedRequest.ts"
 import { type Ask, type Member, MemberConnection } from "../../services/front/MemberConnection.ts"
 import { NodeConfig } from "../../services/node/NodeConfig.ts"
-import { NodeStatus } from "../../services/node/NodeStatus.ts"
+import { briefOf, NodeStatus } from "../../services/node/NodeStatus.ts"
 import type { OtherHistory } from "../../services/requests/OtherHistory.ts"
 import { RequestCaller } from "../../services/rpc/RequestCaller.ts"
 import * as RunningClock from "../runtime/RunningClock.ts"
@@ -53,7 +53,7 @@ export const make: Effect.Effect<AskOthers, never, Needs> = Effect.gen(function*
   const askOthers: AskOthers = (damage, request, options) =>
     Effect.gen(function* () {
       if (yield* ForwardedRequest) return yield* damage
-      const { appliedIndex, memberId } = node.read()
+      const { appliedIndex, memberId } = briefOf(node)
       const others = cluster.members().filter(({ id }) => id !== memberId)
       for (const { id } of others.toSorted((a, b) => Number(b.isLeader) - Number(a.isLeader))) {
         const ready: Effect.Effect<unknown, unknown> =

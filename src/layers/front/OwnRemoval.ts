@@ -6,7 +6,7 @@ import * as Effect from "effect/Effect"
 import { LeaderLost } from "../../domain/engine/Errors.ts"
 import type { MemberId, NodeName } from "../../domain/Ids.ts"
 import { NodeConfig } from "../../services/node/NodeConfig.ts"
-import { NodeStatus } from "../../services/node/NodeStatus.ts"
+import { briefOf, NodeStatus, unreadyOf } from "../../services/node/NodeStatus.ts"
 import * as RunningClock from "../runtime/RunningClock.ts"
 
 /** Builds a wrapper that turns `LeaderLost` into success if this node learns of its removal in time. */
@@ -14,8 +14,8 @@ export const make = Effect.gen(function* () {
   const status = yield* NodeStatus
   const { proposalTimeoutMillis, tickMillis } = yield* NodeConfig
   const awaitRemoval: Effect.Effect<{ readonly id: MemberId }> = Effect.gen(function* () {
-    while (status.read().unready?.reason !== "Removed") yield* Effect.sleep(tickMillis)
-    return { id: status.read().memberId }
+    while (unreadyOf(status)?.reason !== "Removed") yield* Effect.sleep(tickMillis)
+    return { id: briefOf(status).memberId }
   })
   return <A, E>(nodeName: NodeName, removal: Effect.Effect<A, E>) =>
     Effect.catch(removal, (failure) =>

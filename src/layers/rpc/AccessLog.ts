@@ -17,7 +17,7 @@ import * as KvResult from "../../domain/kv/Result.ts"
 import * as Level from "../../domain/level/Level.ts"
 import * as PrintableText from "../../domain/PrintableText.ts"
 import { AccessAdmin } from "../../services/administration/AccessAdmin.ts"
-import { NodeStatus } from "../../services/node/NodeStatus.ts"
+import { briefOf, NodeStatus } from "../../services/node/NodeStatus.ts"
 import * as AccessLines from "./AccessLines.ts"
 import { ConnectionKind } from "./ConnectionKind.ts"
 import type { CallerRequest } from "./PermissionGuard.ts"
@@ -51,7 +51,7 @@ export const make = Effect.fnUntraced(function* (texts: ReadonlyArray<string>) {
   /** Members without pins forward to the client port. With pins, the header could only hide a client. */
   const isForwardedWithoutPins = (headers: Headers.Headers): boolean =>
     headers[ForwardedHeader.name] !== undefined &&
-    (status.read().level ?? Level.first) < Level.memberPins
+    (briefOf(status).level ?? Level.first) < Level.memberPins
 
   const wrap: Wrap = (handler, incoming, headers) =>
     Effect.withFiber((fiber) => {

@@ -16,7 +16,7 @@ import { NotLeader } from "../../domain/engine/Errors.ts"
 import { AccessDenied } from "../../domain/grants/Errors.ts"
 import * as Limits from "../../domain/Limits.ts"
 import * as Level from "../../domain/level/Level.ts"
-import { NodeStatus } from "../../services/node/NodeStatus.ts"
+import { briefOf, NodeStatus } from "../../services/node/NodeStatus.ts"
 import { Replica } from "../../services/requests/Replica.ts"
 import { UnprovenRequest } from "../../services/rpc/UnprovenRequest.ts"
 import { ConnectionKind } from "./ConnectionKind.ts"
@@ -50,7 +50,7 @@ export const layer = ReplicaApi.toLayer(
       Effect.withFiber((fiber) => {
         if (fiber.getRef(ConnectionKind) === "member") return serve(metadata, request)
         if (metadata.headers[ForwardedHeader.name] === undefined) return clientsRefused
-        if ((node.read().level ?? Level.first) >= Level.memberPins) return onlyBetweenMembers
+        if ((briefOf(node).level ?? Level.first) >= Level.memberPins) return onlyBetweenMembers
         return serve(metadata, Effect.provideService(request, UnprovenRequest, true))
       })
 

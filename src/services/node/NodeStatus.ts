@@ -3,6 +3,9 @@ import * as Context from "effect/Context"
 import type * as Effect from "effect/Effect"
 import type { NodeStatus as Shape } from "../../domain/api/AdminApi.ts"
 
+/** The fields of the status that a node keeps in memory, and that a request may need. */
+type Brief = Pick<Shape, "appliedIndex" | "leader" | "level" | "memberId">
+
 /** Reports this node's identity, role and position in the log, as `sealog status` shows them. */
 export class NodeStatus extends Context.Service<
   NodeStatus,
@@ -11,6 +14,8 @@ export class NodeStatus extends Context.Service<
     readonly read: () => Shape
     /** Returns the field `unready` without the cost of `read`. Only a test double may omit it. */
     readonly unready?: () => Shape["unready"]
+    /** Returns a few fields without the cost of `read`. Only a test double may omit it. */
+    readonly brief?: () => Brief
   }
 >()("sealog/NodeStatus") {
   /** The current status of this node. */
@@ -22,3 +27,7 @@ export class NodeStatus extends Context.Service<
 /** Returns why the node is not ready. Reads the whole status only if the service has no cheaper way. */
 export const unreadyOf = (node: NodeStatus["Service"]): Shape["unready"] =>
   node.unready === undefined ? node.read().unready : node.unready()
+
+/** Returns the fields that a request may need. The whole status costs a read of the stores' statistics. */
+export const briefOf = (node: NodeStatus["Service"]): Brief =>
+  node.brief === undefined ? node.read() : node.brief()

@@ -1,0 +1,29 @@
+/** SPEC §9: a request never reads the node's whole status, which costs a read of the stores' statistics. */
+import { expect, it, vi } from "@effect/vitest"
+import * as Context from "effect/Context"
+import * as Effect from "effect/Effect"
+import * as TestClock from "effect/testing/TestClock"
+import { Kv } from "../../../src/index.ts"
+import { NodeStatus } from "../../../src/services/node/NodeStatus.ts"
+import { start } from "../../support/Fibers.ts"
+import { elected, founders, inTime } from "../../support/FrontedCluster.ts"
+
+it.effect("no member reads its whole status while a follower serves or awaits requests", () =>
+  Effect.gen(function* () {
+    const { at, cluster, followers, members } = yield* elected()
+    const [follower] = followers
+    const reads = founders.map((name) =>
+      vi.spyOn(Context.get(cluster.services(name), NodeStatus), "read")
+    )
+    const calls = Effect.all([Kv.put("a", "1"), Kv.getText("a"), Kv.count(), Kv.delete("a")])
+    yield* inTime(at(follower, calls))
+
+    const leader = members.at(cluster.memberId(cluster.readyLeader()!))!
+    const forwarded = vi.spyOn(leader, "KvPut").mockReturnValue(Effect.never as never)
+    const waiting = yield* start(at(follower, Kv.put("a", "2")))
+    for (let step = 0; step < 20; step++) yield* TestClock.adjust(50)
+    expect(forwarded).toHaveBeenCalledOnce()
+    expect(waiting.pollUnsafe()).toBeUndefined()
+    expect(reads.map(({ mock }) => mock.calls.length)).toEqual([0, 0, 0])
+  })
+)
