@@ -32,5 +32,5 @@ export const make = Effect.gen(function* () {
       : ["snapshot", "restore", file, "--name", "n1", "--data-dir", target]),
     ...["--kek-file", kekFile]
   ]
-  return { kekFile, lineOf }
+  return { file, kekFile, lineOf, survivor }
 })

@@ -99,7 +99,7 @@ const generateInFile = Effect.fnUntraced(function* (path: string) {
       ErrorCode.of(cause) === "EEXIST"
         ? new KekFileExists({ path })
         : new KekFileFailure({ path, cause })
-  })
+  }).pipe(Effect.uninterruptible)
   yield* Output.answer({
     json: { out: path, bytes: keyBytes },
     text: `wrote a new KEK to ${path}; the data cannot be read without this key, so back it up separately from the data`

@@ -108,8 +108,8 @@ export type Event = Procedure.Step<"copy" | "check" | "install"> | InputFile.Rea
 export type Failure = Effect.Error<ReturnType<typeof restore>>
 
 /**
- * Returns a procedure that restores the snapshot and reports its progress. An interrupted or failed restore
- * leaves no files, so you can run it again.
+ * Returns a procedure that restores the snapshot and reports its progress. A restore that fails, or is
+ * interrupted before its last step has ended, leaves no files, so you can run it again.
  */
 export const make = (
   options: Options

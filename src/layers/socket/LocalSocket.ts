@@ -92,7 +92,7 @@ export const listening = Effect.fnUntraced(function* <A, R>(
   const privateDirectory = `${shortPath}.new`
   const privatePath = join(privateDirectory, "S")
   const remove = (target: string) => rmSync(target, { force: true, recursive: true })
-  yield* run(() => {
+  const makePrivateDirectory = run(() => {
     if (mayReplace) for (const leftover of [shortPath, privateDirectory]) remove(leftover)
     mkdirSync(privateDirectory, { mode: 0o700 })
   })
@@ -106,9 +106,11 @@ export const listening = Effect.fnUntraced(function* <A, R>(
     Effect.flatMap(identityOf(shortPath), (current) =>
       current === own ? Effect.ignore(run(() => remove(shortPath))) : Effect.void
     )
-  return yield* listen(privatePath).pipe(
-    Effect.tap(Effect.acquireRelease(Effect.andThen(publish, identityOf(shortPath)), removeOwn)),
-    Effect.ensuring(Effect.ignore(run(() => remove(privateDirectory))))
+  const published = Effect.acquireRelease(Effect.andThen(publish, identityOf(shortPath)), removeOwn)
+  return yield* Effect.acquireUseRelease(
+    makePrivateDirectory,
+    () => Effect.tap(listen(privatePath), published),
+    () => Effect.ignore(run(() => remove(privateDirectory)))
   )
 })
 

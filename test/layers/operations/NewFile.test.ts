@@ -1,10 +1,12 @@
 /** A new file counts as written only if its name is on disk, as far as the file system can ensure that. */
+import { existsSync, readFileSync, rmSync } from "node:fs"
 import * as NodeFileSystem from "@effect/platform-node/NodeFileSystem"
 import { assert, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as FileSystem from "effect/FileSystem"
 import * as PlatformError from "effect/PlatformError"
 import * as NewFile from "../../../src/layers/operations/NewFile.ts"
+import * as Interruptions from "../../support/Interruptions.ts"
 
 /** Writes a file into a directory whose sync fails with `code`. */
 const writeWith = (code: string) =>
@@ -39,4 +41,21 @@ it.live("NewFile.write succeeds on a file system that cannot sync directories", 
   Effect.map(writeWith("EINVAL"), (outcome) =>
     assert.deepStrictEqual(outcome, { result: "Success", exists: true })
   )
+)
+
+it.live("an interrupted NewFile.write leaves no file, or the whole file", () =>
+  Effect.gen(function* () {
+    const real = yield* FileSystem.FileSystem
+    const path = `${yield* real.makeTempDirectoryScoped()}/backup`
+    const writing = NewFile.write(path, (write) => write(Buffer.from("data")))
+    yield* Interruptions.atEachOperation(
+      Effect.provideService(writing, FileSystem.FileSystem, real),
+      ({ isDone, step }) =>
+        Effect.sync(() => {
+          if (!isDone && !existsSync(path)) return
+          assert.strictEqual(readFileSync(path, "utf8"), "data", `step ${step}`)
+          rmSync(path)
+        })
+    )
+  }).pipe(Effect.provide(NodeFileSystem.layer))
 )

@@ -1,11 +1,12 @@
 /** A socket that only the directory's owner can use, however long its path is. */
-import { mkdirSync, mkdtempSync, rmSync, statSync, writeFileSync } from "node:fs"
+import { mkdirSync, mkdtempSync, readdirSync, rmSync, statSync, writeFileSync } from "node:fs"
 import * as net from "node:net"
 import { tmpdir } from "node:os"
 import { join } from "node:path"
 import { describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as LocalSocket from "../../../src/layers/socket/LocalSocket.ts"
+import * as Interruptions from "../../support/Interruptions.ts"
 
 const directory = Effect.acquireRelease(
   Effect.sync(() => mkdtempSync(join(tmpdir(), "sealog-socket-"))),
@@ -48,6 +49,16 @@ describe("a node's Unix socket", () => {
         })
     )
   }
+
+  it.live("leaves nothing in its directory if it is interrupted", () =>
+    Effect.gen(function* () {
+      const parent = yield* directory
+      const listening = LocalSocket.listening(join(parent, LocalSocket.fileName), greeting)
+      yield* Interruptions.atEachOperation(Effect.scoped(listening), ({ step }) =>
+        Effect.sync(() => expect(readdirSync(parent), `step ${step}`).toEqual([]))
+      )
+    })
+  )
 
   it.effect(
     "fails to listen or to connect with an error, not a defect, if its directory does not exist",
