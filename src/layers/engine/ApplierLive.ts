@@ -15,6 +15,7 @@ import * as ReplicatedState from "../../domain/apply/ReplicatedState.ts"
 import * as SealedStateCheck from "../../domain/apply/SealedStateCheck.ts"
 import { SealedStateNotEnabled } from "../../domain/encryption/Errors.ts"
 import * as RequiredKey from "../../domain/encryption/RequiredKey.ts"
+import * as SidecarState from "../../domain/encryption/SidecarState.ts"
 import { invariant } from "../../domain/Invariant.ts"
 import * as RowCheck from "../../domain/integrity/RowCheck.ts"
 import * as CutoverDivergence from "../../domain/snapshot/CutoverDivergence.ts"
@@ -47,7 +48,7 @@ const make = Effect.gen(function* () {
   const wrapFlag = yield* WrapFlag
   const sidecar = yield* Sidecar
 
-  const state = yield* StateRebuild.around(load)
+  const state = yield* StateRebuild.around(load({}))
 
   const applier = new DomainApplier(
     {
@@ -71,7 +72,8 @@ const make = Effect.gen(function* () {
   return applier
 })
 
-const load = Effect.gen(function* () {
+/** A rebuild runs this effect a second time. `unwrapped` then holds the keys of the replaced state. */
+const load = Effect.fnUntraced(function* (unwrapped: { sidecar?: SidecarState.SidecarState }) {
   const keystore = yield* Keystore
   const { clusterId, groupId } = yield* Boot
   const store = yield* StateStore
@@ -92,6 +94,9 @@ const load = Effect.gen(function* () {
   yield* guardSealing(head)
   const { keys } = head.sidecar
   if (keys.length > 0) yield* keystore.unwrap(keys)
+  for (const keyId of SidecarState.retiredSince(unwrapped.sidecar ?? head.sidecar, head.sidecar))
+    keystore.forget?.(keyId)
+  unwrapped.sidecar = head.sidecar
   // Without this check, a state file with sealed names would be reported as damaged.
   const lost = keys.find(
     ({ id, purpose }) => purpose === "storage" && keystore.get(id) === undefined
