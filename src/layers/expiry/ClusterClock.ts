@@ -38,6 +38,9 @@ const pauseMillis = 250
 /** A slower answer says too little about the voter's clock. */
 const answerMillisMax = 1_000
 
+/** Voters that do not answer for less than this, as during a start, are not reported. */
+const silenceMillisMax = validMillis - pollMillis
+
 /** A disagreement outlasts the next poll. */
 const disagreementMillis = 3 * answerMillisMax
 
@@ -45,6 +48,14 @@ const disagreementMillis = 3 * answerMillisMax
 interface Poll {
   readonly atMillis: number
   readonly ownOffset: number
+}
+
+/** A poll without a vote. */
+interface FailedPoll extends Poll {
+  /** The readings, if a majority has answered. */
+  readonly clocks: string | undefined
+  /** The start of the first of the polls that have failed in a row. */
+  readonly sinceMillis: number
 }
 
 /** A vote on the offsets. */
@@ -64,13 +75,16 @@ export const make: Effect.Effect<ClusterClock, never, AppliedState | Boot> = Eff
     /** A vote with a spread counts only once the last vote without one has lapsed. */
     let exact: Agreement | undefined
     let last: Agreement | undefined
-    let failure: (Poll & { readonly clocks: string | undefined }) | undefined
+    let failure: FailedPoll | undefined
 
     /** A jump of the wall clock can mean that the machine was suspended, and its monotonic clock with it. */
     const ageOf = (poll: Poll | undefined): number =>
       poll !== undefined && isOwnClockNear(poll.ownOffset)
         ? monotonicMillis() - poll.atMillis
         : Number.POSITIVE_INFINITY
+    /** Polls pause while no key has a deadline, so an old failure says nothing about the present. */
+    const recentFailure = (): FailedPoll | undefined =>
+      ageOf(failure) < validMillis ? failure : undefined
     const now = (): ClockVote.Vote | undefined => {
       const { voters } = applied.members.configuration
       if (voters.length === 1 && voters[0] === self) {
@@ -110,7 +124,8 @@ export const make: Effect.Effect<ClusterClock, never, AppliedState | Boot> = Eff
       const vote = ClockVote.of(offsets, voters.length)
       if (vote === undefined) {
         const hasMajority = 2 * offsets.length > voters.length
-        failure = { ...start, clocks: hasMajority ? replies.map(textOf).join(", ") : undefined }
+        const clocks = hasMajority ? replies.map(textOf).join(", ") : undefined
+        failure = { ...start, clocks, sinceMillis: recentFailure()?.sinceMillis ?? start.atMillis }
       } else {
         failure = undefined
         last = { ...start, ...vote }
@@ -128,7 +143,7 @@ export const make: Effect.Effect<ClusterClock, never, AppliedState | Boot> = Eff
         Math.max(ownMillis(), last === undefined ? 0 : monotonicMillis() + last.earliest),
       fault: () => {
         const vote = now()
-        if (vote === undefined) return failure && "noAgreement"
+        if (vote === undefined) return isFault(recentFailure()) ? "noAgreement" : undefined
         if (vote.earliest !== vote.latest) return "noAgreement"
         return isOwnClockNear(vote.earliest - monotonicMillis()) ? undefined : "clockWrong"
       },
@@ -138,3 +153,8 @@ export const make: Effect.Effect<ClusterClock, never, AppliedState | Boot> = Eff
     }
   }
 )
+
+/** Voters that have not answered yet do not disagree. */
+const isFault = (failure: FailedPoll | undefined): boolean =>
+  failure !== undefined &&
+  (failure.clocks !== undefined || failure.atMillis - failure.sinceMillis >= silenceMillisMax)

@@ -194,6 +194,22 @@ it.effect(
     })
 )
 
+it.effect("a restarted member reports silent voters only once they have had time to answer", () =>
+  Effect.gen(function* () {
+    const { cluster, faultOf, leader, on, serve, stop } = yield* setUp()
+    yield* on(leader, Kv.put("token", "v", { ttl: "1 hour" }))
+    for (const name of founders) yield* inTime(stop(name))
+    yield* inTime(cluster.start(leader))
+    yield* serve(leader)
+    for (let count = 0; count < 60; count++) {
+      yield* pass(250)
+      expect(faultOf(leader)).toBeUndefined()
+    }
+    yield* pass(15_000)
+    expect(faultOf(leader)).toBe("noAgreement")
+  })
+)
+
 it.effect(
   "a key still expires on time after the leader crashes and another member takes over",
   () =>
