@@ -11,13 +11,16 @@
  * Proof: `test/layers/program/CacheExpiry.test.ts`.
  */
 import * as Clock from "effect/Clock"
+import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
+import * as FiberSet from "effect/FiberSet"
 import * as Latch from "effect/Latch"
 import * as Result from "effect/Result"
 import * as Semaphore from "effect/Semaphore"
 import * as Limits from "../../domain/Limits.ts"
 import type { KeyedValue } from "../../domain/machine/ValueStore.ts"
 import { KvStore } from "../../services/requests/KvStore.ts"
+import * as RunningClock from "../runtime/RunningClock.ts"
 import * as FailureLog from "./FailureLog.ts"
 import * as RecordSweep from "./RecordSweep.ts"
 
@@ -26,6 +29,9 @@ const pauseMillisMin = 1_000
 const pauseMillisMax = 60 * 60_000
 const pauseMillisPerEntry = 100
 const retryMillis = 60_000
+const removalsAtOnceMax = 8
+/** How long closing waits for the first removals. Under a test clock, the store may wait for that clock. */
+const closeMillisMax = { systemClock: 5_000, otherClock: 500 }
 const operation = "remove expired cache entries"
 
 /** The sweep schedule of one store id. */
@@ -44,7 +50,7 @@ export const make = Effect.fnUntraced(function* (prefix: string) {
   const context = yield* Effect.context<never>()
   const clock = yield* Clock.Clock
   const logFailures = yield* FailureLog.make
-  const store = yield* KvStore
+  const startRemoval = yield* makeFirstRemovals
   const sweep = yield* makeSweep
   const oneAtATime = yield* Semaphore.make(1)
   const caches = new Map<string, Cache>()
@@ -68,11 +74,10 @@ export const make = Effect.fnUntraced(function* (prefix: string) {
     caches.delete(namespace)
   })
 
-  /** Returns whether this process has begun to sweep the store id with this call. */
-  const track = Effect.fnUntraced(function* (namespace: string, dueMillis: number) {
+  const track = Effect.fnUntraced(function* (namespace: string, key: string, dueMillis: number) {
     const cache = caches.get(namespace)
     if (cache !== undefined) {
-      if (dueMillis >= cache.dueMillis) return false
+      if (dueMillis >= cache.dueMillis) return
       cache.dueMillis = dueMillis
       yield* cache.dueChanged.open
     } else if (caches.size >= cachesMax) {
@@ -83,9 +88,8 @@ export const make = Effect.fnUntraced(function* (prefix: string) {
       const newCache = { dueMillis: 0, dueChanged: Latch.makeUnsafe() }
       caches.set(namespace, newCache)
       yield* Effect.forkIn(Effect.setContext(keepClean(namespace, newCache), context), scope)
-      return true
+      startRemoval(Buffer.from(prefix + namespace), Buffer.from(prefix + key))
     }
-    return false
   }, Effect.uninterruptible)
 
   return Effect.fnUntraced(function* (key: string, text: string, setAtMillis: number) {
@@ -93,14 +97,28 @@ export const make = Effect.fnUntraced(function* (prefix: string) {
     if (namespace === "") return
     const dueMillis = expiryOf(text)
     if (!Number.isFinite(dueMillis) || dueMillis <= setAtMillis) return
-    if (!(yield* track(namespace, dueMillis))) return
-    // The caller waits for this much, because its program may end right after the `set`. The sweep reports
-    // a lasting failure.
-    yield* removeAround(Buffer.from(prefix + namespace), Buffer.from(prefix + key)).pipe(
-      Effect.provideService(KvStore, store),
-      Effect.ignore
-    )
+    yield* track(namespace, key, dueMillis)
   })
+})
+
+/**
+ * Builds a function that starts `removeAround` in the background. Closing the scope waits for these removals,
+ * because a program may end right after its `set`, before any sweep has read a page.
+ */
+const makeFirstRemovals = Effect.gen(function* () {
+  const removals = yield* FiberSet.make()
+  const run = yield* FiberSet.runtime(removals)<KvStore>()
+  const turns = yield* Semaphore.make(removalsAtOnceMax)
+  const { otherClock, systemClock } = closeMillisMax
+  const millis = RunningClock.isSystem(yield* Clock.Clock) ? systemClock : otherClock
+  yield* Effect.addFinalizer(() =>
+    Effect.timeoutOption(FiberSet.awaitEmpty(removals), millis).pipe(
+      Effect.provideService(Clock.Clock, Context.get(Context.empty(), Clock.Clock))
+    )
+  )
+  // The sweep reports a lasting failure.
+  return (prefix: Uint8Array, key: Uint8Array): void =>
+    void run(Effect.ignore(turns.withPermit(removeAround(prefix, key))))
 })
 
 /** Cleans one page behind `key`. Near the last key, it also cleans the first page, where old keys may lie. */

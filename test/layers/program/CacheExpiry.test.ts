@@ -6,12 +6,14 @@ import * as Deferred from "effect/Deferred"
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
+import * as Latch from "effect/Latch"
 import * as Layer from "effect/Layer"
 import { KeyValueStore, Persistable, Persistence } from "effect/persistence"
 import * as Queue from "effect/Queue"
 import * as Schema from "effect/Schema"
 import { KeyEmpty } from "../../../src/domain/kv/Errors.ts"
 import * as SealogKeyValueStore from "../../../src/layers/program/SealogKeyValueStore.ts"
+import { KvStore } from "../../../src/services/requests/KvStore.ts"
 import { interceptedStore } from "../../support/InterceptedStore.ts"
 
 const entry = (expiry: number | null) => JSON.stringify([{ _tag: "Success", value: 1 }, expiry])
@@ -143,19 +145,48 @@ it.effect("the sweep for expired cache entries runs again after a read of the st
   })
 )
 
+/** Runs a program that sets one entry, and closes its layer at once. */
+const setAndClose = (context: Context.Context<KvStore>, key: string, afterSet = Effect.void) =>
+  KeyValueStore.KeyValueStore.use((cache) => cache.set(key, entry(5_000))).pipe(
+    Effect.andThen(afterSet),
+    Effect.provide(SealogKeyValueStore.layer({ prefix: "cache/" })),
+    Effect.provideService(KvStore, Context.get(context, KvStore))
+  )
+
 it.effect.each([
   { place: "behind its key", key: "s:m", expiredKey: "s:n" },
   { place: "at the start, if its key is the last", key: "s:z", expiredKey: "s:a" }
-])("the first `set` returns after it has deleted expired entries $place", ({ expiredKey, key }) =>
+])(
+  "the first `set` waits for no read, and closing the layer deletes expired entries $place",
+  ({ expiredKey, key }) =>
+    Effect.gen(function* () {
+      const { context, hooks, store, unswept } = yield* setUp
+      const live = Array.from({ length: 200 }, (_, at) => `s:b${at}`)
+      yield* Effect.forEach(live, (name) => unswept.set(name, entry(5_000)), { concurrency: 200 })
+      yield* unswept.set(expiredKey, entry(-1))
+      const isSet = yield* Latch.make(false)
+      // The program ends before the sweep of the whole cache has read a page.
+      hooks.range = (query) =>
+        query.span._tag === "Prefix"
+          ? Effect.never
+          : Effect.andThen(isSet.await, store.range(query))
+      yield* setAndClose(context, key, Effect.asVoid(isSet.open))
+      hooks.range = store.range
+      assert.sameMembers([...(yield* unswept.keys)], [...live, key])
+    })
+)
+
+it.effect("the layer closes under a test clock, even if the store answers no read", () =>
   Effect.gen(function* () {
-    const { cache, hooks, store, unswept } = yield* setUp
-    const live = Array.from({ length: 200 }, (_, at) => `s:b${at}`)
-    yield* Effect.forEach(live, (name) => unswept.set(name, entry(5_000)), { concurrency: 200 })
-    yield* unswept.set(expiredKey, entry(-1))
-    // The program ends before the sweep of the whole cache has read a page.
-    hooks.range = (query) => (query.span._tag === "Prefix" ? Effect.never : store.range(query))
-    yield* cache.set(key, entry(5_000))
-    hooks.range = store.range
-    assert.sameMembers([...(yield* cache.keys)], [...live, key])
+    const { context, hooks } = yield* setUp
+    let readCount = 0
+    hooks.range = () =>
+      Effect.acquireUseRelease(
+        Effect.sync(() => readCount++),
+        () => Effect.never,
+        () => Effect.sync(() => readCount--)
+      )
+    yield* setAndClose(context, "s:a")
+    assert.strictEqual(readCount, 0)
   })
 )
