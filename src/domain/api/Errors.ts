@@ -24,7 +24,11 @@ export class EndpointUnreachable extends ReadableError.WithSchema<EndpointUnreac
     if (this.cause === otherFingerprint) {
       return `the cluster at ${this.endpoint} does not have the fingerprint in this access file. If the cluster key was renewed, copy the new fingerprint from \`sealog access list\` into the file. If the key was not renewed, the file belongs to another cluster`
     }
-    return `no node can be reached at ${this.endpoint} (${this.cause}); check that the node is running, and that this is its "listen" address`
+    const isDenied = this.cause.includes("EACCES") && this.endpoint.includes("/")
+    const advice = isDenied
+      ? "permission denied: only the owner of a data directory can use its socket, so run the command as the node's user"
+      : 'check that the node is running, and that this is its "listen" address'
+    return `no node can be reached at ${this.endpoint} (${this.cause}); ${advice}`
   }
 }
 

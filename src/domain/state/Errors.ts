@@ -1,6 +1,7 @@
 /** The failures of the state environment and the data directory. */
 import * as Schema from "effect/Schema"
 import { adviceOnWrite } from "../bytes/Errors.ts"
+import * as ErrorCode from "../ErrorCode.ts"
 import * as Explanation from "../Explanation.ts"
 import { NodeName } from "../Ids.ts"
 import * as ReadableError from "../ReadableError.ts"
@@ -40,13 +41,17 @@ export class DataDirectoryLocked extends ReadableError.WithSchema<DataDirectoryL
   }
 }
 
+const adviceOnOwner = (directory: string): string =>
+  `check the owner and the mode of that path and of its parents. Run the command as the owner, or give all files to the node's user with "chown -R NODE_USER ${directory}"`
+
 /** The data directory cannot be opened or used. */
 export class DataDirectoryFailure extends ReadableError.WithSchema<DataDirectoryFailure>()(
   "DataDirectoryFailure",
   { directory: Schema.String, operation: Schema.String, cause: Schema.Defect() }
 ) {
   override get message() {
-    return `data directory ${this.directory} cannot be used (${this.operation}): ${String(this.cause)}`
+    const advice = ErrorCode.isDenial(this.cause) ? `; ${adviceOnOwner(this.directory)}` : ""
+    return `data directory ${this.directory} cannot be used (${this.operation}): ${String(this.cause)}${advice}`
   }
 }
 
@@ -74,6 +79,8 @@ export class FileSystemNotDurable extends ReadableError.WithSchema<FileSystemNot
   { directory: Schema.String, operation: Schema.String, cause: Schema.Defect() }
 ) {
   override get message() {
+    if (ErrorCode.isDenial(this.cause))
+      return `this user cannot write to ${this.directory}: ${String(this.cause)}; ${adviceOnOwner(this.directory)}`
     return `the file system of ${this.directory} cannot make a commit durable (${this.operation}): ${String(this.cause)}; put the data directory on a local disk that supports fsync`
   }
 }
@@ -118,12 +125,18 @@ export class AppliedIndexOutsideLog extends ReadableError.WithSchema<AppliedInde
   }
 }
 
-/** An offline command was run on a directory in which no node has ever started. */
+/** An offline command was run on a directory in which no node has started, or that it cannot read. */
 export class NoNodeInDirectory extends ReadableError.WithSchema<NoNodeInDirectory>()(
   "NoNodeInDirectory",
-  { directory: Schema.String }
+  {
+    directory: Schema.String,
+    /** True if a permission hides the directory's content, so it may well hold a node's data. */
+    isDenied: Schema.optionalKey(Schema.Boolean)
+  }
 ) {
   override get message() {
+    if (this.isDenied === true)
+      return `permission denied: this user cannot read ${this.directory}; ${adviceOnOwner(this.directory)}`
     return `${this.directory} does not contain a node's data; use the directory that you passed to \`serve --data-dir\``
   }
 }

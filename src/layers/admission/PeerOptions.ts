@@ -9,7 +9,7 @@
  *
  * Proof: `test/layers/admission/PeerOptions.test.ts`, `test/e2e/ServePeers.test.ts`.
  */
-import { existsSync } from "node:fs"
+
 import { join as joinPath } from "node:path"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
@@ -23,6 +23,7 @@ import * as JoinSecret from "../../domain/peer/JoinSecret.ts"
 import * as ReadableError from "../../domain/ReadableError.ts"
 import { Admission } from "../../services/admission/Admission.ts"
 import * as SecretFile from "../encryption/SecretFile.ts"
+import * as PathAccess from "../runtime/PathAccess.ts"
 import * as PathText from "../runtime/PathText.ts"
 import * as AdmissionAlone from "./AdmissionAlone.ts"
 import * as AdmissionBootstrap from "./AdmissionBootstrap.ts"
@@ -202,7 +203,7 @@ const deferRefusal = (failure: AdmissionRefused) =>
   Layer.succeed(Admission, Admission.of({ admit: () => Effect.fail(failure) }))
 
 /** Whether a node has run in the directory before. If so, the node probably belongs to a cluster. */
-const hasLog = (directory: string): boolean => existsSync(joinPath(directory, "log"))
+const hasLog = (directory: string): boolean => PathAccess.mayExist(joinPath(directory, "log"))
 
 /** Returns a non-loopback address, if there is one. Fails if loopback and other addresses are mixed. */
 const findRemote = (addresses: ReadonlyArray<Endpoint.Endpoint>) => {

@@ -2,15 +2,17 @@
  * `sealog report`: collects the diagnostics for a bug report in one file.
  * Proof: `test/e2e/Report.test.ts`.
  */
-import { existsSync } from "node:fs"
+
 import * as Command from "effect/cli/Command"
 import * as Flag from "effect/cli/Flag"
 import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
+import { DataDirectoryFailure } from "../../domain/state/Errors.ts"
 import { version } from "../../domain/Version.ts"
 import * as NewFile from "../operations/NewFile.ts"
 import * as SystemReason from "../operations/SystemReason.ts"
+import * as PathAccess from "../runtime/PathAccess.ts"
 import * as FaultReportLive from "../telemetry/FaultReportLive.ts"
 import * as Client from "./Client.ts"
 import * as Failure from "./Failure.ts"
@@ -43,6 +45,13 @@ const queryNode = Effect.fnUntraced(function* (options: Client.ConnectionFlags) 
   })
 })
 
+/** A report without the files is still of use, so a failure is only a warning. */
+const listFiles = (directory: string) =>
+  Effect.try({
+    try: () => ({ files: FaultReportLive.filesIn(directory) }),
+    catch: (cause) => new DataDirectoryFailure({ directory, operation: "list the files", cause })
+  }).pipe(Effect.catch(({ message }) => Effect.as(Output.complain(`warning: ${message}`), {})))
+
 export const command = Command.make(
   "report",
   {
@@ -56,9 +65,9 @@ export const command = Command.make(
     const node = yield* Effect.catch(queryNode(options), (failure) =>
       Effect.succeed({ unanswered: Failure.jsonOf(failure) })
     )
-    const files = Option.match(Option.filter(directory, existsSync), {
-      onNone: () => ({}),
-      onSome: (existingDirectory) => ({ files: FaultReportLive.filesIn(existingDirectory) })
+    const files = yield* Option.match(Option.filter(directory, PathAccess.mayExist), {
+      onNone: () => Effect.succeed({}),
+      onSome: listFiles
     })
     const commandInfo = { softwareVersion: version, runtime: FaultReportLive.runtime() }
     const report = { madeAt: new Date().toISOString(), command: commandInfo, ...node, ...files }

@@ -9,6 +9,7 @@ import { join } from "node:path"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import { NoNodeInDirectory } from "../../domain/state/Errors.ts"
+import * as PathAccess from "../runtime/PathAccess.ts"
 import * as Node from "./Node.ts"
 
 export const stores = ({ directory }: { readonly directory: string }) =>
@@ -16,6 +17,13 @@ export const stores = ({ directory }: { readonly directory: string }) =>
     Effect.suspend(() =>
       existsSync(join(directory, "log"))
         ? Effect.succeed(Node.storesOffline({ directory }))
-        : Effect.fail(new NoNodeInDirectory({ directory }))
+        : Effect.fail(absenceIn(directory))
     )
   )
+
+/** The error for a directory in which this process sees no log. */
+export const absenceIn = (directory: string): NoNodeInDirectory =>
+  new NoNodeInDirectory({
+    directory,
+    ...(PathAccess.isHidden(join(directory, "log")) && { isDenied: true })
+  })

@@ -30,11 +30,7 @@ import * as ReadableError from "../../domain/ReadableError.ts"
 import * as Position from "../../domain/raft/Position.ts"
 import { RetryDoubts } from "../../domain/session/RetryDoubts.ts"
 import { StateDamaged } from "../../domain/snapshot/Errors.ts"
-import {
-  AppliedIndexOutsideLog,
-  DataDirectoryFailure,
-  NoNodeInDirectory
-} from "../../domain/state/Errors.ts"
+import { AppliedIndexOutsideLog, DataDirectoryFailure } from "../../domain/state/Errors.ts"
 import { AppliedState } from "../../services/engine/AppliedState.ts"
 import { RaftEngine } from "../../services/engine/RaftEngine.ts"
 import { SnapshotSaver } from "../../services/engine/SnapshotSaver.ts"
@@ -45,6 +41,8 @@ import { StateStore } from "../../services/storage/StateStore.ts"
 import * as KeystoreLive from "../encryption/KeystoreLive.ts"
 import * as CsprngNode from "../node/CsprngNode.ts"
 import * as Node from "../node/Node.ts"
+import * as StoppedNode from "../node/StoppedNode.ts"
+import * as PathAccess from "../runtime/PathAccess.ts"
 import { attempt } from "../runtime/SynchronousFailure.ts"
 import * as LocalSocket from "../socket/LocalSocket.ts"
 import * as Ballast from "../storage/Ballast.ts"
@@ -365,8 +363,15 @@ const silently = Effect.provideService(References.MinimumLogLevel, "None")
  * Copies the survivor's data directory. Holds that directory's lock meanwhile, so that no node can open it.
  */
 const copyDirectory = Effect.fnUntraced(function* (directory: string, copy: string) {
-  if (!existsSync(`${directory}/log`) && !StateEnvironmentLmdb.isThere(directory))
-    return yield* new NoNodeInDirectory({ directory })
+  const toFailure = (cause: unknown) =>
+    new DataDirectoryFailure({ directory, operation: "copy", cause })
+  const hasData = yield* Effect.try({
+    try: () =>
+      existsSync(`${directory}/log`) ||
+      (!PathAccess.isHidden(`${directory}/.`) && StateEnvironmentLmdb.isThere(directory)),
+    catch: toFailure
+  })
+  if (!hasData) return yield* StoppedNode.absenceIn(directory)
   const copying = Effect.tryPromise({
     try: () =>
       cp(directory, copy, {
@@ -374,9 +379,10 @@ const copyDirectory = Effect.fnUntraced(function* (directory: string, copy: stri
         // Through a copied link, the replay would write to the original.
         dereference: true,
         mode: constants.COPYFILE_FICLONE,
-        filter: (path) => !notCopied.includes(basename(path)) && existsSync(path)
+        // A hidden file must fail the copy. Otherwise the recovery would take it for lost.
+        filter: (path) => !notCopied.includes(basename(path)) && PathAccess.mayExist(path)
       }),
-    catch: (cause) => new DataDirectoryFailure({ directory, operation: "copy", cause })
+    catch: toFailure
   })
   // `cp` cannot be cancelled. Wait for it even after an interruption, so that the cleanup does not remove the
   // copy while it is still being written.

@@ -18,6 +18,7 @@ import type { StateGeneration } from "../../domain/Ids.ts"
 import { hasCorruptionCode } from "../../domain/integrity/StateDamage.ts"
 import * as Limits from "../../domain/Limits.ts"
 import { DataDirectoryFailure } from "../../domain/state/Errors.ts"
+import * as PathAccess from "../runtime/PathAccess.ts"
 import { sayOnce } from "./LmdbFailure.ts"
 import * as LmdbFile from "./LmdbFile.ts"
 import * as LmdbHeader from "./LmdbHeader.ts"
@@ -196,6 +197,9 @@ function openFile<Name extends string>(
   try {
     return openAt(path, options)
   } catch (cause) {
+    // LMDB's own error names no file.
+    if (ErrorCode.of(cause) === constants.errno.EACCES)
+      throw PathAccess.denialAmong(file, LmdbFile.lockFileOf(path)) ?? cause
     const isDamage = damageCodes.has(ErrorCode.of(cause)) || hasCorruptionCode(cause)
     throw isDamage ? LmdbFile.damaged(file, (cause as Error).message) : cause
   }

@@ -53,14 +53,15 @@ export const mend = (directory: string, names: ReadonlyArray<string>): ReadonlyA
     .flatMap(fixModes)
 
 function fixModes(path: string): ReadonlyArray<string> {
-  const isDirectory = statSync(path, { throwIfNoEntry: false })?.isDirectory()
+  // Skip a path that is gone or hidden. The error is reported later, when the node opens the path.
+  const isDirectory = Result.getOrUndefined(Result.try(() => statSync(path).isDirectory()))
   if (isDirectory === undefined) return []
   const mode = isDirectory ? directoryMode : fileMode
   // `chmod` fails if another user owns the path, such as the root directory of a volume. Ignoring the failure
   // is safe: any file that other users can still read is returned to the caller.
   if (modeOf(path) !== mode) Result.try(() => chmodSync(path, mode))
   if (!isDirectory) return isReadByOthers(path) ? [path] : []
-  // Skip a directory that cannot be listed. The error is reported later, when the node opens the directory.
+  // Skip a directory that cannot be listed, for the same reason.
   const names = Result.getOrElse(
     Result.try(() => readdirSync(path)),
     () => []

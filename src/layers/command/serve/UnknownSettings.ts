@@ -5,10 +5,11 @@
  * therefore refuses to start with an unknown variable. An existing node only logs a warning.
  * Proof: `test/e2e/Config.test.ts`.
  */
-import { existsSync } from "node:fs"
+
 import { join } from "node:path"
 import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
+import * as PathAccess from "../../runtime/PathAccess.ts"
 import * as Flags from "../Flags.ts"
 import { CommandProcess } from "../Process.ts"
 
@@ -39,8 +40,9 @@ const otherVariables = new Set(["SEALOG_FENCING", "SEALOG_CONFIG"])
 const kubernetesPattern =
   /^SEALOG(_\w+)?_(SERVICE_HOST|SERVICE_PORT(_\w+)?|PORT(_\d+_(TCP|UDP|SCTP)(_(ADDR|PORT|PROTO))?)?)$/
 
+/** Also true if a permission hides the data, so that the start fails with that cause. */
 export const hasData = (directory: string): boolean =>
-  existsSync(join(directory, "log", "data.mdb"))
+  PathAccess.mayExist(join(directory, "log", "data.mdb"))
 
 const isSetting = (name: string): boolean =>
   Flags.variables.has(name) || otherVariables.has(name) || name.startsWith("SEALOG_TEST_")
