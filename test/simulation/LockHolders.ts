@@ -78,7 +78,7 @@ export class LockHolders {
       Effect.scoped,
       Effect.provideService(KvStore, this.lockStore(this.observedStore(name))),
       Effect.provideService(Leases, this.leases),
-      Effect.provideService(Watch, this.watch)
+      Effect.provideService(Watch, this.watchOf(name))
     )
   }
 
@@ -201,31 +201,28 @@ export class LockHolders {
     })
   }
 
-  private get watch(): Watch["Service"] {
+  /** Program `c` opens ordinary watches, as a client of 1.8.0 does. */
+  private watchOf(program: string): Watch["Service"] {
     const next = (options: WatchOptions, from: Revision | undefined) =>
       Effect.gen({ self: this }, function* () {
         const { cluster } = this.world
         const name = this.world.pick(cluster.openNames)
         if (name === undefined || !isWatchable(this.world, name)) {
           yield* Effect.sleep(20)
-          return [[], from] as const
+          return [[], Option.some(from)] as const
         }
-        const request = { ...options, from, marks: true, millis: 200 }
+        const isKeyWait = options.isKeyWait === true && program !== "c"
+        const request = { ...options, from, isKeyWait, marks: true, millis: 200 }
         const result = yield* heardFrom(this.world, name, request)
         if (result?.refusal?._tag === "Compacted") return yield* result.refusal
         // A halted node fails immediately, so wait before the next attempt.
         if (result === undefined || result.refusal !== undefined) yield* Effect.sleep(20)
         const last = result?.sets.at(-1)
-        return [
-          result?.sets ?? [],
-          last === undefined ? from : ((last.revision + 1) as Revision)
-        ] as const
+        const then = last === undefined ? from : ((last.revision + 1) as Revision)
+        return [result?.sets ?? [], result?.hasEnded ? Option.none() : Option.some(then)] as const
       })
     return Watch.of({
-      changes: (options) =>
-        Stream.paginate(options.from, (from) =>
-          Effect.map(next(options, from), ([sets, then]) => [sets, Option.some(then)] as const)
-        ),
+      changes: (options) => Stream.paginate(options.from, (from) => next(options, from)),
       keep: () => Effect.die("this node keeps no history")
     })
   }

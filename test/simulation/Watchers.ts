@@ -9,6 +9,7 @@ import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Fiber from "effect/Fiber"
 import * as Option from "effect/Option"
+import * as Result from "effect/Result"
 import * as Stream from "effect/Stream"
 import type { Revision } from "../../src/domain/Ids.ts"
 import * as Span from "../../src/domain/kv/Span.ts"
@@ -28,6 +29,8 @@ const pauseEveryMillisMax = 400
 interface WatchResult {
   readonly sets: ReadonlyArray<ChangeSet>
   readonly refusal: WatchFailure | undefined
+  /** True if the stream has ended, as that of a key wait does. */
+  readonly hasEnded: boolean
 }
 
 /** Watches a node for `options.millis` and returns what it sent, or `undefined` if the call fails. */
@@ -41,11 +44,14 @@ export const heardFrom = (
     const { changes } = yield* Watch
     const sets: Array<ChangeSet> = []
     const all = Stream.runForEach(changes(options), (set) => Effect.sync(() => sets.push(set)))
-    const refusal = yield* Effect.timeoutOption(Effect.flip(all), options.millis)
-    return { sets, refusal: Option.getOrUndefined(refusal) as WatchFailure | undefined }
+    const end = yield* Effect.timeoutOption(Effect.result(all), options.millis)
+    const refusal = Option.getOrUndefined(Option.flatMap(end, Result.getFailure))
+    return { sets, refusal, hasEnded: Option.exists(end, Result.isSuccess) }
   })
   return Effect.map(world.call(name, watching), (answer) => {
     if (answer === "lost" || Exit.isFailure(answer)) return undefined
+    const isEndless = options.isKeyWait === true || !answer.value.hasEnded
+    world.findings.expect(isEndless, "watch", () => `${name} ends a watch without a failure`)
     const isDamaged = answer.value.refusal?._tag === "ValueCorrupted"
     world.findings.expect(
       !isDamaged || wasDamaged(),

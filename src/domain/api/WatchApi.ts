@@ -24,6 +24,8 @@ export class WatchApi extends RpcGroup.make(
       from: Schema.optionalKey(Revision),
       /** Ends the watch after one page of the history and a mark. Earlier releases ignore this field. */
       isOnePage: Schema.optionalKey(Schema.Boolean),
+      /** Asks for a key wait. Earlier releases ignore this field, and turn the history on. */
+      isKeyWait: Schema.optionalKey(Schema.Boolean),
       /**
        * Asks for the changes as `DirectMessage`s with this id, instead of as responses. Earlier releases
        * ignore this field.

@@ -39,15 +39,18 @@ export interface CommitContext {
 export function change<A>(changing: CommitContext, body: (store: SealedValueStore) => A): A {
   const { feed, state, transaction } = changing
   const { history } = state
-  const changeLog = History.isKept(history) ? new NotedChanges() : undefined
+  const isKept = History.isKept(history)
+  const changeLog = isKept || feed.hasKeyWaits ? new NotedChanges() : undefined
   const store = new SealedValueStore(transaction, readingOf(changing), changeLog)
   const result = unlessDamaged(store, body)
   const { revision } = store
-  if (changeLog === undefined && revision > state.applied.revision) feed.noteGap(revision)
+  if (!isKept && revision > state.applied.revision) feed.noteGap(revision)
   state.applied = { ...state.applied, revision }
   state.sealed("storage", store.sealCount)
-  if (history === undefined || changeLog?.isEmpty !== false) return result
+  if (changeLog?.isEmpty !== false) return result
   const changes = { revision, rows: changeLog.rows() }
+  feed.noteKeys(changes)
+  if (!isKept) return result
   state.history = History.grown(transaction, history, changes)
   feed.note(changes)
   return result

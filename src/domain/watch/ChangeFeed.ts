@@ -2,7 +2,8 @@
  * Holds the newest changes in memory for watchers that are up to date, and wakes waiting watchers (SPEC §22).
  *
  * Only committed changes are published. Every change wakes all watchers of the changed key. A change
- * that the history does not record wakes every watcher.
+ * that the history does not record wakes every watcher. A key wait needs no history, so only its own key, a
+ * restart or `wakeAll` wakes it.
  * Proof: `ChangeFeed.test.ts`.
  */
 import type { Revision } from "../Ids.ts"
@@ -24,6 +25,12 @@ export interface FedChanges {
   opened?: ChangeSet
 }
 
+/**
+ * Receives the revision (see {@link WatcherIndex}), and `place`, the number of watchers that the same
+ * commit has already woken. If `place` is high, the callback can defer its work.
+ */
+export type WakeInTurn = (revision: Revision | undefined, place: number) => void
+
 /** The feed's memory limit. Changes that no longer fit in the feed are read from the stored history. */
 export const bytesMax = 8 * Limits.mebibyte
 
@@ -39,7 +46,10 @@ export class ChangeFeed {
   private stagedChanges: Array<FedChanges> = []
   /** The newest revision of the commit in progress whose changes were not recorded. */
   private stagedGap: Revision | undefined = undefined
+  /** The changes of the commit in progress, recorded or not. They are noted only for `keyWaits`. */
+  private stagedKeys: Array<FedChanges> = []
   private readonly interests = new WatcherIndex()
+  private readonly keyWaits = new WatcherIndex()
   /**
    * The callbacks of the watchers that are about to be woken. The callbacks run only after the search of
    * `interests` has finished, because a callback may add a watcher to `interests`.
@@ -48,6 +58,16 @@ export class ChangeFeed {
 
   constructor(since: Revision) {
     this.since = since
+  }
+
+  /** If true, each change must be passed to `noteKeys`, even while the history is off. */
+  get hasKeyWaits(): boolean {
+    return !this.keyWaits.isEmpty
+  }
+
+  /** Notes the changed keys. Their key waits are woken only if the commit succeeds. */
+  noteKeys(changes: FedChanges): void {
+    if (this.hasKeyWaits) this.stagedKeys.push(changes)
   }
 
   /** Adds these changes to `stagedChanges`. They are published only if the commit succeeds. */
@@ -68,6 +88,7 @@ export class ChangeFeed {
   /** Discards the staged changes after a failed commit. */
   drop(): void {
     this.stagedChanges = []
+    this.stagedKeys = []
     this.stagedGap = undefined
   }
 
@@ -81,8 +102,16 @@ export class ChangeFeed {
   tell(historyBytesMax: number): void {
     const { stagedGap } = this
     this.stagedGap = undefined
-    if (stagedGap !== undefined) this.restart((stagedGap + 1) as Revision)
-    if (this.stagedChanges.length === 0) return
+    if (stagedGap !== undefined) {
+      this.dropBefore((stagedGap + 1) as Revision)
+      this.interests.wakeAll(undefined)
+    }
+    if (this.stagedChanges.length > 0) this.publish(historyBytesMax)
+    if (this.stagedKeys.length > 0) notify(this.keyWaits, this.stagedKeys.splice(0))
+    this.wakePending()
+  }
+
+  private publish(historyBytesMax: number): void {
     const { stagedChanges } = this
     this.stagedChanges = []
     for (const changes of stagedChanges) {
@@ -92,14 +121,11 @@ export class ChangeFeed {
       this.unmarkedBytes += bytesOf(changes)
     }
     this.evict()
-    for (const { revision, rows } of stagedChanges) {
-      for (const { key } of rows) this.interests.changed(key, revision)
-    }
+    notify(this.interests, stagedChanges)
     if (this.unmarkedBytes >= historyBytesMax / 4) {
       this.unmarkedBytes = 0
       this.interests.wakeAll((stagedChanges.at(-1)!.revision + 1) as Revision)
     }
-    this.wakePending()
   }
 
   /**
@@ -127,8 +153,9 @@ export class ChangeFeed {
       this.bytes -= memoryBytesOf(changes)
   }
 
-  /** Wakes all watchers. Each watcher checks for changes, and checks that this node can still serve it. */
+  /** Wakes all watchers and key waits. Each checks for changes, and that this node can still serve it. */
   wakeAll(): void {
+    this.keyWaits.wakeAll(undefined)
     this.interests.wakeAll(undefined)
     this.wakePending()
   }
@@ -141,13 +168,19 @@ export class ChangeFeed {
   /**
    * Calls `wake` once, when any key in `span` is changed (see {@link WatcherIndex}). Returns a function that
    * cancels the wait. Cancelling works even while a commit is waking other watchers.
-   *
-   * `wake` receives `place`, the number of watchers that the same commit has already woken. If `place` is
-   * high, the callback can defer its work.
    */
-  wait(span: Span.Span, wake: (revision: Revision | undefined, place: number) => void): () => void {
+  wait(span: Span.Span, wake: WakeInTurn): () => void {
+    return this.waitIn(this.interests, span, wake)
+  }
+
+  /** Like `wait`, but works without the history. The caller must read the key to learn what has happened. */
+  waitForKey(span: Span.Span, wake: WakeInTurn): () => void {
+    return this.waitIn(this.keyWaits, span, wake)
+  }
+
+  private waitIn(index: WatcherIndex, span: Span.Span, wake: WakeInTurn): () => void {
     let isWaiting = true
-    const unregister = this.interests.add(span, (revision) => {
+    const unregister = index.add(span, (revision) => {
       unregister()
       this.pendingWakes.push((place) => {
         if (isWaiting) wake(revision, place)
@@ -185,6 +218,12 @@ export class ChangeFeed {
       else until = middle
     }
     return from
+  }
+}
+
+function notify(index: WatcherIndex, committed: ReadonlyArray<FedChanges>): void {
+  for (const { revision, rows } of committed) {
+    for (const { key } of rows) index.changed(key, revision)
   }
 }
 

@@ -29,6 +29,10 @@ export class WatcherIndex {
   /** The watchers of prefixes and key ranges. The watchers of single keys are in `keys`. */
   private ranges: IntervalTree.IntervalTree<Range> = undefined
 
+  get isEmpty(): boolean {
+    return this.keys.size === 0 && this.ranges === undefined
+  }
+
   /** Registers a watcher, and returns the function that unregisters it. */
   add(span: Span.Span, wake: Wake): () => void {
     const bounds = Span.boundsOf(span, undefined)
@@ -39,7 +43,7 @@ export class WatcherIndex {
 
   /** Wakes every watcher whose span contains this key. */
   changed(key: Uint8Array, revision: Revision): void {
-    if (this.keys.size === 0 && this.ranges === undefined) return
+    if (this.isEmpty) return
     const text = keyText(key)
     const ranges = IntervalTree.containing(this.ranges, text)
     call(this.keys.get(text), revision)

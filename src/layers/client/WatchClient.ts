@@ -6,6 +6,7 @@
  * another node, the watch resumes after that revision. Proof: `test/contracts/Watch.ts`,
  * `test/e2e/Watch.test.ts`.
  */
+import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Stream from "effect/Stream"
@@ -22,6 +23,8 @@ import { HandoffBuffer } from "./HandoffBuffer.ts"
 import * as Idempotent from "./Idempotent.ts"
 import * as RetrySchedule from "./RetrySchedule.ts"
 
+type Handover = HandoffBuffer<ChangeSet, WatchFailure | Cause.Done>
+
 /** The maximum number of buffered messages. When the buffer is full, the node waits for the consumer. */
 const messagesMax = 2
 
@@ -33,14 +36,15 @@ const make = Effect.fnUntraced(function* ({ isPatient }: { readonly isPatient: b
   const { deadlineMillis, way } = yield* ClientTransport
   const call = Calls.make(way)
 
-  /** Passes changes to `handover`, and switches nodes as needed, until the watch fails permanently. */
-  const feed = ({ from, span }: WatchOptions, handover: HandoffBuffer<ChangeSet, WatchFailure>) => {
+  /** Passes changes to `handover`, and switches nodes as needed, until the watch ends. */
+  const feed = ({ from, isKeyWait, span }: WatchOptions, handover: Handover) => {
+    const selection = isKeyWait === true ? { span, isKeyWait } : { span }
     let nextRevision = from
     let hasResponse = false
     let hasBegun = false
     const attempt = Effect.suspend(() => {
       hasResponse = false
-      const query = nextRevision === undefined ? { span } : { span, from: nextRevision }
+      const query = nextRevision === undefined ? selection : { ...selection, from: nextRevision }
       return way.ask("never", (node) =>
         Stream.runForEach(node.Watch(query), (sets) => {
           const last = sets.at(-1)
@@ -71,7 +75,10 @@ const make = Effect.fnUntraced(function* ({ isPatient }: { readonly isPatient: b
     const watching = isPatient
       ? OutageRetry.retryDuringOutage(watchAcrossNodes, () => hasBegun)
       : watchAcrossNodes
-    return Effect.catchCause(watching, (cause) => handover.fail(cause))
+    // Only a key wait ends without a failure.
+    return Effect.catchCause(Effect.andThen(watching, Cause.done()), (cause) =>
+      handover.fail(cause)
+    )
   }
 
   const keep: Watch["Service"]["keep"] = ({ bytes, isRenewed = false }) =>
@@ -87,7 +94,7 @@ const make = Effect.fnUntraced(function* ({ isPatient }: { readonly isPatient: b
           // A request cannot carry a number that is not a revision.
           const refusal = Txn.revisionRefusalOf(options.from ?? 1)
           if (refusal !== undefined) return Effect.fail(refusal)
-          const handover = new HandoffBuffer<ChangeSet, WatchFailure>(messagesMax)
+          const handover: Handover = new HandoffBuffer(messagesMax)
           const all = Stream.fromPull(Effect.succeed(handover.take))
           return Effect.as(Effect.forkScoped(feed(options, handover)), all)
         })

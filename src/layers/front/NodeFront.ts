@@ -18,6 +18,7 @@ import * as Endpoint from "../../domain/Endpoint.ts"
 import { CutoverOutcomeUnknown } from "../../domain/encryption/Errors.ts"
 import type { NodeName } from "../../domain/Ids.ts"
 import * as History from "../../domain/watch/History.ts"
+import * as KeyWait from "../../domain/watch/KeyWait.ts"
 import { AccessAdmin } from "../../services/administration/AccessAdmin.ts"
 import { type AddRequest, ClusterAdmin } from "../../services/administration/ClusterAdmin.ts"
 import { LevelLimit } from "../../services/administration/LevelLimit.ts"
@@ -188,6 +189,7 @@ const payloadOf = ({
  *
  * Before a watch starts, this layer asks the leader to keep the history of changes. If an election is in
  * progress, the layer waits for a leader. Every watch is covered by a renewal, however short the watch is.
+ * A key wait neither needs nor renews the history.
  * Proof: `test/contracts/Watch.ts`, `test/layers/requests/HistoryKeeper.test.ts`,
  * `test/e2e/Watch.test.ts`.
  */
@@ -247,6 +249,7 @@ const makeWatch = Effect.gen(function* () {
     changes: (options) =>
       Stream.unwrap(
         Effect.gen(function* () {
+          if (KeyWait.isAsked(options)) return yield* Effect.as(caughtUp, watch.changes(options))
           const { since } = yield* Effect.catchTag(keep({}), "HistoryBytesOutOfRange", Effect.die)
           // Catch up with the leader first. Otherwise a lagging node would report writes from before the
           // watch began.

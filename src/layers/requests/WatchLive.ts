@@ -4,7 +4,7 @@
  * Each watcher stores only its position in the history, so all watchers share one copy of the undelivered
  * changes. A watcher alternates between reading and waiting, and must not miss a change that is applied
  * between the two.
- * Proof: `test/contracts/Watch.ts`, `test/layers/requests/Watch.test.ts`.
+ * Proof: `test/contracts/Watch.ts`, `test/layers/requests/Watch.test.ts`, `KeyWait.test.ts`.
  */
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
@@ -13,24 +13,27 @@ import * as Layer from "effect/Layer"
 import * as Option from "effect/Option"
 import * as Stream from "effect/Stream"
 import * as ChangeFrame from "../../domain/api/ChangeFrame.ts"
+import { NodeStopped } from "../../domain/engine/Errors.ts"
 import type { Revision } from "../../domain/Ids.ts"
 import { RevisionOutOfRange } from "../../domain/kv/Errors.ts"
 import * as Span from "../../domain/kv/Span.ts"
 import * as Txn from "../../domain/kv/Txn.ts"
 import * as Limits from "../../domain/Limits.ts"
 import type { ChangeSet } from "../../domain/watch/Change.ts"
+import type { WakeInTurn } from "../../domain/watch/ChangeFeed.ts"
 import { Compacted } from "../../domain/watch/Errors.ts"
 import * as History from "../../domain/watch/History.ts"
+import * as KeyWait from "../../domain/watch/KeyWait.ts"
+import type { Wake } from "../../domain/watch/WatcherIndex.ts"
 import { AppliedState } from "../../services/engine/AppliedState.ts"
 import { RaftEngine } from "../../services/engine/RaftEngine.ts"
 import { OtherHistory } from "../../services/requests/OtherHistory.ts"
 import { Watch, type WatchFailure, type WatchOptions } from "../../services/requests/Watch.ts"
 import { WatchSink } from "../../services/requests/WatchSink.ts"
-import * as Periodic from "../runtime/Periodic.ts"
 import * as SharedTimeSlice from "../runtime/SharedTimeSlice.ts"
-import * as TimeSlice from "../runtime/TimeSlice.ts"
 import * as HistoryKeeper from "./HistoryKeeper.ts"
 import * as ReplicaLive from "./ReplicaLive.ts"
+import * as WatchDelivery from "./WatchDelivery.ts"
 import { WatchGroups } from "./WatchGroups.ts"
 
 /**
@@ -38,15 +41,25 @@ import { WatchGroups } from "./WatchGroups.ts"
  * answer. Any further watchers are woken later, so that they do not delay that answer.
  */
 const atOnceMax = 4
+/** How long a key wait lasts at most, if this node cannot read the key. */
+const damagedKeyMillis = 1_000
 
 const make = Effect.gen(function* () {
   const applied = yield* AppliedState
   const engine = yield* RaftEngine
-  const { view } = yield* ReplicaLive.make
+  const replica = yield* ReplicaLive.make
   const thread = yield* SharedTimeSlice.make
   const keep = yield* HistoryKeeper.make
-  const wakeSoon = yield* makeWakeSoon
-  // Wake all watchers when the engine halts, so that they fail instead of waiting forever.
+  const wakeSoon = yield* WatchDelivery.make
+  const scope = yield* Effect.scope
+  /** Reads the applied state. The engine outlives this layer, so it does not report the close yet. */
+  const view = <A>(read: () => A) =>
+    Effect.suspend(() =>
+      scope.state._tag === "Closed"
+        ? Effect.fail(new NodeStopped({ reason: "it is shutting down" }))
+        : replica.view(read, true)
+    )
+  // Wake all watchers when the engine halts or this layer closes, so that they fail instead of waiting.
   const wakeOnHalt = Effect.onExit(engine.stopped, () => Effect.sync(() => applied.feed.wakeAll()))
   yield* Effect.forkScoped(Effect.exit(wakeOnHalt))
 
@@ -63,7 +76,7 @@ const make = Effect.gen(function* () {
    */
   const page = ({ span }: WatchOptions, from: Revision) => {
     const read = Effect.flatMap(
-      view(() => compactedAt(from) ?? applied.readChanges({ span, from }), true),
+      view(() => compactedAt(from) ?? applied.readChanges({ span, from })),
       (result) => (result instanceof Compacted ? Effect.fail(result) : Effect.succeed(result))
     )
     return from >= applied.feed.since ? read : thread.run(() => read)
@@ -89,6 +102,11 @@ const make = Effect.gen(function* () {
       })
     )
   }
+  const hasStopped = () => scope.state._tag === "Closed" || engine.halted() !== undefined
+  const inTurn =
+    (wake: Wake): WakeInTurn =>
+    (revision, place) =>
+      revision !== undefined && place < atOnceMax ? wake(revision) : wakeSoon(() => wake(revision))
   const groups = new WatchGroups({
     feed: applied.feed,
     revision: () => applied.revision,
@@ -106,21 +124,48 @@ const make = Effect.gen(function* () {
    */
   const nextChange = ({ span }: WatchOptions, from: Revision, sink: WatchSink | undefined) =>
     Effect.callback<Revision>((resume) => {
-      // Do not wait if this node has already applied revision `from`.
-      if (applied.revision >= from) return resume(Effect.succeed(from))
+      // Do not wait if this node has applied revision `from`, or has stopped, since the watcher's last read.
+      if (applied.revision >= from || hasStopped()) return resume(Effect.succeed(from))
       if (sink !== undefined && from === applied.revision + 1) {
         return Effect.sync(groups.join(span, sink, resume))
       }
-      const withdraw = applied.feed.wait(span, (revision, place) => {
-        const next = Effect.succeed(Math.max(revision ?? from, from) as Revision)
-        if (revision !== undefined && place < atOnceMax) resume(next)
-        else wakeSoon(() => resume(next))
-      })
-      return Effect.sync(withdraw)
+      const wake = (revision: Revision | undefined) =>
+        resume(Effect.succeed(Math.max(revision ?? from, from) as Revision))
+      return Effect.sync(applied.feed.wait(span, inTurn(wake)))
     })
+  /** Waits until the one key in `span` may have changed at revision `from` or later. */
+  const keyChange = Effect.fnUntraced(function* (span: Span.Span, from: Revision) {
+    while (true) {
+      const isWoken = Latch.makeUnsafe()
+      const hasChanged = view(() => KeyWait.isOver(applied, span, from)).pipe(
+        Effect.tap((isOver) => (isOver ? Effect.void : isWoken.await)),
+        // A damaged row shows nothing. The waiter reads another member's copy, but must not do so in a loop.
+        Effect.catchTag("ValueCorrupted", () =>
+          Effect.as(Effect.timeoutOption(isWoken.await, damagedKeyMillis), true)
+        ),
+        Effect.catchTag("Malformed", Effect.die)
+      )
+      // Register before the read, so that no change falls between the two.
+      const isOver = yield* Effect.acquireUseRelease(
+        Effect.sync(() =>
+          applied.feed.waitForKey(
+            span,
+            inTurn(() => isWoken.openUnsafe())
+          )
+        ),
+        () => hasChanged,
+        (withdraw) => Effect.sync(withdraw)
+      )
+      if (isOver) return
+    }
+  })
   const from = (options: WatchOptions, first: Revision): Stream.Stream<ChangeSet, WatchFailure> => {
     const mark = (next: Revision): ReadonlyArray<ChangeSet> =>
       options.marks === true ? [{ revision: (next - 1) as Revision, changes: [] }] : []
+    if (KeyWait.isAsked(options)) {
+      const end = Stream.fromEffectDrain(keyChange(options.span, first))
+      return Stream.concat(Stream.fromIterable(mark(first)), end)
+    }
     // A watch that starts at a compacted revision must fail before it emits anything. That includes the first
     // mark, an empty change set that only reports the watch's position.
     const opening = Stream.suspend(() => {
@@ -159,48 +204,10 @@ const make = Effect.gen(function* () {
   })
 })
 
-/**
- * Wakes watchers a few at a time. A watcher reads and sends its changes as soon as it wakes, so waking all
- * watchers together would block the thread.
- */
-const makeWakeSoon = Effect.gen(function* () {
-  const turn = yield* TimeSlice.make
-  const isAny = yield* Latch.make(false)
-  let waiting: Array<() => void> = []
-  const wakeAll = Effect.gen(function* () {
-    yield* isAny.await
-    // Yield first, so that the write that caused the change is answered before the watchers run.
-    yield* Effect.yieldNow
-    const all = waiting
-    waiting = []
-    isAny.closeUnsafe()
-    let at = 0
-    const wakeSome = Effect.sync(() =>
-      turn.portion((isOver) => {
-        do all[at++]!()
-        while (at < all.length && !isOver())
-      })
-    )
-    while (at < all.length) {
-      // The defect of one watcher must not leave the other watchers asleep.
-      yield* Periodic.once("watch delivery", wakeSome)
-      yield* turn.pause
-    }
-  })
-  yield* Periodic.forever("watch delivery", wakeAll)
-  return (wake: () => void): void => {
-    waiting.push(wake)
-    isAny.openUnsafe()
-  }
-})
-
 function refusalOf({ from, span }: WatchOptions) {
   // The upper bound of a single key is one byte longer than that key, so only the key is checked.
-  const isOneKey =
-    span._tag === "Between" &&
-    span.until !== undefined &&
-    Buffer.compare(span.until, Span.behind(span.from)) === 0
-  for (const bound of isOneKey ? [span.from] : Span.boundsGiven(span)) {
+  const key = Span.soleKeyOf(span)
+  for (const bound of key === undefined ? Span.boundsGiven(span) : [key]) {
     const refusal = Txn.keyRefusalOf(bound)
     if (refusal !== undefined) return refusal
   }

@@ -5,6 +5,7 @@
  * Only a few responses are sent before the client acknowledges them (`StreamWindow`), so a slow client costs
  * little memory. Proof: `test/contracts/Watch.ts`, `test/e2e/Watch.test.ts`.
  */
+import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
 import type * as Pull from "effect/Pull"
 import * as Stream from "effect/Stream"
@@ -37,6 +38,8 @@ export const layer = WatchApi.toLayer(
      */
     const untilEnd = <A, E>(pull: Pull.Pull<ReadonlyArray<A>, E>) =>
       Effect.raceFirst(pull, watchEnd).pipe(
+        // The end of a key wait reveals a change too.
+        Effect.tapError((end) => (Cause.isDone(end) ? checkAccess : Effect.void)),
         Effect.flatMap((sets) => Effect.as(checkAccess, [sets] as const)),
         // `Authorization` turns this defect back into a failure.
         Effect.catchIf((failure) => failure instanceof AccessDenied, Effect.die)

@@ -37,6 +37,11 @@ export interface WatchOptions {
   /** Meant only for members, which read for a damaged member. The node ends the watch after one page. */
   readonly isOnePage?: boolean | undefined
   /**
+   * Meant only for locks, which wait for one key that existed just before `from`. The node needs no history,
+   * because it ends the stream once the key may have changed. An earlier release delivers the change instead.
+   */
+  readonly isKeyWait?: boolean | undefined
+  /**
    * A node reserves memory from this budget before it reads the next changes. If absent, there is no limit. A
    * client ignores this option, because the node decides when to send.
    */

@@ -10,6 +10,7 @@ import * as ChangeFrame from "../../../src/domain/api/ChangeFrame.ts"
 import * as DirectMessage from "../../../src/domain/api/DirectMessage.ts"
 import { FrameCollector } from "../../../src/domain/api/FrameCollector.ts"
 import type { Grant } from "../../../src/domain/grants/Access.ts"
+import * as Span from "../../../src/domain/kv/Span.ts"
 import * as Limits from "../../../src/domain/Limits.ts"
 import * as NodeKey from "../../../src/domain/peer/NodeKey.ts"
 import * as NodeFront from "../../../src/layers/front/NodeFront.ts"
@@ -133,6 +134,29 @@ describe("watchers that get their changes directly, without RPC", () => {
         yield* put()
         expect(yield* kept).toMatchObject([{ revision: 2 }])
         expect(yield* Effect.flip(removed)).toMatchObject({ _tag: "AccessDenied" })
+      })
+  )
+
+  it.live(
+    "need the right to read a key to wait for it, when the wait begins and when it ends",
+    () =>
+      Effect.gen(function* () {
+        const { access, asClient, put } = yield* served
+        yield* put()
+        const { ask } = yield* asClient("waiter", 1)
+        const waitFor = (key: Uint8Array) =>
+          ask((rpc) => Stream.toPull(rpc.Watch({ span: Span.only(key), isKeyWait: true })))
+        const foreign = yield* waitFor(Buffer.from("other"))
+        expect(yield* Effect.flip(foreign)).toMatchObject({ _tag: "AccessDenied" })
+        const first = yield* waitFor(key)
+        yield* first
+        yield* put()
+        expect(yield* Effect.flip(first)).toMatchObject({ _tag: "Done" })
+        const revoked = yield* waitFor(key)
+        yield* revoked
+        access.delete("waiter")
+        yield* put()
+        expect(yield* Effect.flip(revoked)).toMatchObject({ _tag: "AccessDenied" })
       })
   )
 
