@@ -22,6 +22,7 @@ import type { EncryptionAdmin } from "../../src/services/encryption/EncryptionAd
 import type { EncryptionSurvey } from "../../src/services/encryption/EncryptionSurvey.ts"
 import type { IntegritySurvey } from "../../src/services/integrity/IntegritySurvey.ts"
 import type { KvStore } from "../../src/services/requests/KvStore.ts"
+import type { Leases } from "../../src/services/requests/Leases.ts"
 import type { Replica } from "../../src/services/requests/Replica.ts"
 import type { Watch } from "../../src/services/requests/Watch.ts"
 import { settled, start } from "./Fibers.ts"
@@ -53,6 +54,7 @@ export type FrontServices =
   | IntegritySurvey
   | KeyRetirement
   | KvStore
+  | Leases
   | EncryptionAdmin
   | EncryptionSurvey
   | Cutover

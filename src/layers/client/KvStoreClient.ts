@@ -26,11 +26,14 @@ import * as Gets from "./Gets.ts"
 import * as Idempotent from "./Idempotent.ts"
 import * as KeyWrites from "./KeyWrites.ts"
 import * as Pages from "./Pages.ts"
+import { UnawaitedWrites } from "./UnawaitedWrites.ts"
 
 const make = Effect.gen(function* () {
   const { deadlineMillis, way, leaderWay = way } = yield* ClientTransport
   const call = Calls.make(way)
-  const writes = yield* KeyWrites.make(leaderWay, { deadlineMillis, isPatient: true })
+  const unawaited = new UnawaitedWrites()
+  yield* Effect.addFinalizer(() => Effect.sync(() => unawaited.close()))
+  const writes = yield* KeyWrites.make(leaderWay, { deadlineMillis, isPatient: true, unawaited })
   const makeGets = (withExpiry: boolean) =>
     Effect.all({
       latest: Gets.make(leaderWay, { deadlineMillis, stale: false, withExpiry }),
@@ -75,6 +78,7 @@ const make = Effect.gen(function* () {
         Effect.map(writes.txnExpiring(options), OwnResults.ofTxn),
         ClientFailure.ofWrite
       ),
+    abandonedWrites: unawaited,
     raiseRevision: raiseRevisionBy(call, { deadlineMillis }),
     identity: Effect.map(
       retryRead(Effect.suspend(() => call("AdminStatus"))),

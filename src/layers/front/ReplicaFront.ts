@@ -17,6 +17,7 @@ import type { NodeStatus } from "../../services/node/NodeStatus.ts"
 import type { Transport } from "../../services/peer/Transport.ts"
 import { Replica } from "../../services/requests/Replica.ts"
 import * as Forwarding from "./Forwarding.ts"
+import * as InterruptedWrites from "./InterruptedWrites.ts"
 import * as MemberConnectionSocket from "./MemberConnectionSocket.ts"
 import * as OtherCopies from "./OtherCopies.ts"
 import * as RetryPolicies from "./RetryPolicies.ts"
@@ -28,10 +29,13 @@ const make = Effect.gen(function* () {
   const unlessRemoved = yield* Forwarding.makeUnlessRemoved
   const { duringCutover } = yield* RetryPolicies.make
   const askOthers = yield* OtherCopies.make
+  const { track } = yield* InterruptedWrites.InterruptedWrites
   return Replica.of({
-    propose: (request) => leader("ReplicaPropose", { request }, replica.propose(request)),
+    propose: (request) => track(leader("ReplicaPropose", { request }, replica.propose(request))),
     proposeOnce: (request, write) =>
-      leader("ReplicaProposeOnce", { request, ...write }, replica.proposeOnce(request, write)),
+      track(
+        leader("ReplicaProposeOnce", { request, ...write }, replica.proposeOnce(request, write))
+      ),
     openSession: (sessionId) =>
       leader("ReplicaOpenSession", { sessionId }, replica.openSession(sessionId)),
     closeSession: (sessionId) =>
@@ -51,9 +55,9 @@ const make = Effect.gen(function* () {
 type Needs = ClusterAdmin | NodeConfig | NodeStatus | QuiescenceBarrier | Replica
 
 /** Adds forwarding and retries to the node's own `Replica`. The caller supplies the `MemberConnection`. */
-export const layerOver: Layer.Layer<Replica, never, MemberConnection | Needs> = Layer.effect(
-  Replica,
-  make
+export const layerOver: Layer.Layer<Replica, never, MemberConnection | Needs> = Layer.provide(
+  Layer.effect(Replica, make),
+  InterruptedWrites.layer
 )
 
 /** Like {@link layerOver}, and reaches the other members over sockets. */

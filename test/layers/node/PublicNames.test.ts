@@ -21,8 +21,9 @@ type Given<Shape> = { readonly [Member in keyof Shape]: GivenTo<Shape[Member]> }
 /** Compares argument types, because `toEqualTypeOf` does not compare their byte arrays. */
 type Same<One, Other> = [One] extends [Other] ? ([Other] extends [One] ? true : false) : false
 
-/** `together` is internal to nodes and clients. `raiseRevision` and `identity` are meant for procedures. */
-type Store = Omit<Required<Public.KvStore["Service"]>, "together" | "raiseRevision" | "identity">
+/** These members are meant for nodes, clients, locks and procedures. */
+type Internal = "together" | "abandonedWrites" | "raiseRevision" | "identity"
+type Store = Omit<Required<Public.KvStore["Service"]>, Internal>
 
 describe("the package exports a named type for", () => {
   it("the result of every public KvStore method", () => {
