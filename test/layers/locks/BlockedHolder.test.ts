@@ -1,7 +1,8 @@
-/** SPEC §23: a holder whose thread was blocked for longer than its lease learns whether it lost the lock. */
+/** SPEC §23: a holder that was blocked or suspended for longer than its lease learns if it lost the lock. */
 import { describe, expect, it } from "@effect/vitest"
 import * as Cause from "effect/Cause"
 import * as Clock from "effect/Clock"
+import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Fiber from "effect/Fiber"
@@ -10,6 +11,9 @@ import * as Logger from "effect/Logger"
 import * as TestClock from "effect/testing/TestClock"
 import { NotLeader } from "../../../src/domain/engine/Errors.ts"
 import { Elections, Kv, KvStore, Locks, SealogLocks } from "../../../src/index.ts"
+import type { Held } from "../../../src/services/locks/Locks.ts"
+import { start } from "../../support/Fibers.ts"
+import { inTime } from "../../support/FrontedCluster.ts"
 import { quietNode } from "../../support/QuietNode.ts"
 
 type Work = Effect.Effect<unknown, unknown, KvStore>
@@ -25,6 +29,8 @@ const ways: Record<string, Way> = {
 
 interface Story {
   readonly blockedSeconds?: bigint
+  /** A suspend stops the monotonic clock, so only the wall clock jumps. */
+  readonly isSuspend?: boolean
   readonly work?: Work
   readonly disturb?: (read: Read) => Read
 }
@@ -33,7 +39,7 @@ interface Story {
 const play = Effect.fnUntraced(
   function* (
     way: Way,
-    { blockedSeconds = 60n, disturb = (read) => read, work = Effect.void }: Story
+    { blockedSeconds = 60n, disturb = (read) => read, isSuspend = false, work = Effect.void }: Story
   ) {
     const [clock, store] = [yield* Clock.Clock, yield* KvStore]
     let jumpNanos = 0n
@@ -52,7 +58,9 @@ const play = Effect.fnUntraced(
       }),
       Effect.provideService(Clock.Clock, {
         ...clock,
-        monotonicTimeNanosUnsafe: () => clock.monotonicTimeNanosUnsafe() + jumpNanos
+        currentTimeMillisUnsafe: () => clock.currentTimeMillisUnsafe() + Number(jumpNanos) / 1e6,
+        monotonicTimeNanosUnsafe: () =>
+          clock.monotonicTimeNanosUnsafe() + (isSuspend ? 0n : jumpNanos)
       }),
       Effect.forkChild
     )
@@ -82,13 +90,66 @@ describe.each(Object.entries(ways))("%s", (_, way) => {
     ["fails if the read fails", { disturb: () => noLeader }, lost],
     ["fails if the read hangs", { disturb: () => Effect.never }, lost]
   ])("reads once after its lease may have ended, and %s", ([, story, outcome]) =>
-    Effect.map(play(way, story), (result) => expect(result).toEqual({ outcome, reads: [{}] }))
+    Effect.gen(function* () {
+      expect(yield* play(way, story)).toEqual({ outcome, reads: [{}] })
+      expect(yield* play(way, { ...story, isSuspend: true })).toEqual({ outcome, reads: [{}] })
+    })
   )
 
   it.effect("reads nothing if the work ends in time, or fails", () =>
     Effect.gen(function* () {
       expect(yield* play(way, { blockedSeconds: 9n })).toEqual({ outcome: "done", reads: [] })
+      for (const blockedSeconds of [9n, -3_600n]) {
+        const result = yield* play(way, { blockedSeconds, isSuspend: true })
+        expect(result).toEqual({ outcome: "done", reads: [] })
+      }
       expect(yield* play(way, { work: Effect.fail("own") })).toEqual({ outcome: "own", reads: [] })
     })
   )
 })
+
+/** Builds locks whose wall clock the test can set forward. `readCount` counts their gets. */
+const withWallClock = Effect.fnUntraced(function* () {
+  const [clock, store] = [yield* Clock.Clock, yield* KvStore]
+  const state = { jumpMillis: 0, readCount: 0 }
+  const currentTimeMillisUnsafe = () => clock.currentTimeMillisUnsafe() + state.jumpMillis
+  const get: typeof store.get = (key) => {
+    state.readCount += 1
+    return store.get(key)
+  }
+  const context = yield* Layer.build(SealogLocks.layer()).pipe(
+    Effect.provideService(KvStore, { ...store, get })
+  )
+  const { withLock } = Context.get(context, Locks)
+  const run = <A, E, R>(use: (held: Held) => Effect.Effect<A, E, R>) =>
+    Effect.provideService(withLock("job", use), Clock.Clock, { ...clock, currentTimeMillisUnsafe })
+  return { run, state }
+})
+
+it.effect("a jump of the wall clock interrupts no work, and costs no read after a renewal", () =>
+  Effect.gen(function* () {
+    const { run, state } = yield* withWallClock()
+    const work = Effect.suspend(() => {
+      state.jumpMillis = 3_600_000
+      return Effect.as(Effect.sleep("30 seconds"), "done")
+    })
+    expect(yield* inTime(run(() => work))).toBe("done")
+    expect(state.readCount).toBe(0)
+  }).pipe(Effect.scoped, Effect.provide(quietNode()))
+)
+
+it.effect("after a suspend, a waiter does not take over a lock that its program has lost", () =>
+  Effect.gen(function* () {
+    const { run, state } = yield* withWallClock()
+    const suspend = Effect.gen(function* () {
+      yield* Effect.sleep("1 second")
+      state.jumpMillis = 60_000
+      return yield* Kv.deleteRange({ prefix: "job/" })
+    })
+    const holder = yield* start(Effect.flip(run(() => Effect.andThen(suspend, Effect.fail("own")))))
+    const fencing = yield* inTime(run((held) => Effect.succeed(held.fencing)))
+    expect(yield* Fiber.join(holder)).toBe("own")
+    // The two places have the revisions 1 and 2, so the waiter has joined the line again.
+    expect(fencing).toBeGreaterThan(2)
+  }).pipe(Effect.scoped, Effect.provide(quietNode()))
+)
