@@ -37,8 +37,12 @@ const make = Effect.fnUntraced(function* ({ isPatient }: { readonly isPatient: b
   const call = Calls.make(way)
 
   /** Passes changes to `handover`, and switches nodes as needed, until the watch ends. */
-  const feed = ({ from, isKeyWait, span }: WatchOptions, handover: Handover) => {
-    const selection = isKeyWait === true ? { span, isKeyWait } : { span }
+  const feed = ({ from, isKeyWait, isOnePage, span }: WatchOptions, handover: Handover) => {
+    const selection = {
+      span,
+      ...(isKeyWait === true && { isKeyWait }),
+      ...(isOnePage === true && { isOnePage })
+    }
     let nextRevision = from
     let hasResponse = false
     let hasBegun = false
@@ -72,10 +76,11 @@ const make = Effect.fnUntraced(function* ({ isPatient }: { readonly isPatient: b
         )
       )
     )
-    const watching = isPatient
-      ? OutageRetry.retryDuringOutage(watchAcrossNodes, () => hasBegun)
-      : watchAcrossNodes
-    // Only a key wait ends without a failure.
+    const watching =
+      isPatient && isOnePage !== true
+        ? OutageRetry.retryDuringOutage(watchAcrossNodes, () => hasBegun)
+        : watchAcrossNodes
+    // Only a key wait or a single page ends without a failure.
     return Effect.catchCause(Effect.andThen(watching, Cause.done()), (cause) =>
       handover.fail(cause)
     )

@@ -34,7 +34,7 @@ export interface WatchOptions {
    * so the latest mark is always a recent enough point at which to resume the watch.
    */
   readonly marks?: boolean | undefined
-  /** Meant only for members, which read for a damaged member. The node ends the watch after one page. */
+  /** Meant only for Sealog itself, as in `Kv.pastChanges`. The node ends the watch after one page. */
   readonly isOnePage?: boolean | undefined
   /**
    * Meant only for locks, which wait for one key that existed just before `from`. The node needs no history,

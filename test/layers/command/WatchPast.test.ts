@@ -3,12 +3,13 @@ import { describe, expect, it } from "@effect/vitest"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
+import * as Stream from "effect/Stream"
 import * as Span from "../../../src/domain/kv/Span.ts"
 import * as Limits from "../../../src/domain/Limits.ts"
 import * as ClientTransport from "../../../src/layers/client/ClientTransport.ts"
 import * as KvStoreClient from "../../../src/layers/client/KvStoreClient.ts"
-import * as PastChanges from "../../../src/layers/client/PastChanges.ts"
 import * as WatchClient from "../../../src/layers/client/WatchClient.ts"
+import * as PastChanges from "../../../src/layers/program/PastChanges.ts"
 import { Coordinator } from "../../../src/services/requests/Coordinator.ts"
 import { KvStore } from "../../../src/services/requests/KvStore.ts"
 import { Watch } from "../../../src/services/requests/Watch.ts"
@@ -103,14 +104,21 @@ describe("a list of past changes that spans several pages", () => {
     )
     const watch = Context.get(client, Watch)
     const revisions: Array<number> = []
+    const extents: Array<PastChanges.Extent> = []
+    const onStart = (extent: PastChanges.Extent) => Effect.sync(() => void extents.push(extent))
     /** `atStart` runs before the first page is read, and `atFirstChange` before the second. */
     const list = <E>({
       atFirstChange = Effect.void,
       atStart = Effect.void
     }: Partial<Record<"atFirstChange" | "atStart", Effect.Effect<unknown, E>>>) =>
-      PastChanges.read({ span: Span.all, from: undefined }, ({ revision }) =>
-        Effect.as(revisions.push(revision) === 1 ? atFirstChange : Effect.void, true)
-      ).pipe(
+      PastChanges.of({ span: Span.all, from: undefined, onStart }).pipe(
+        Stream.runForEach(({ revision }) =>
+          revisions.push(revision) === 1 ? atFirstChange : Effect.void
+        ),
+        Effect.map(() => {
+          expect(extents).toHaveLength(1)
+          return extents[0]!
+        }),
         Effect.provideService(Watch, {
           ...watch,
           keep: (options) => Effect.tap(watch.keep(options), Effect.orDie(atStart))

@@ -8,6 +8,7 @@ import * as Argument from "effect/cli/Argument"
 import * as Command from "effect/cli/Command"
 import * as Flag from "effect/cli/Flag"
 import type * as GlobalFlag from "effect/cli/GlobalFlag"
+import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import * as Schema from "effect/Schema"
@@ -16,7 +17,7 @@ import * as Stream from "effect/Stream"
 import { Revision } from "../../../domain/Ids.ts"
 import type { Change, ChangeSet } from "../../../domain/watch/Change.ts"
 import { Watch } from "../../../services/requests/Watch.ts"
-import * as PastChanges from "../../client/PastChanges.ts"
+import * as PastChanges from "../../program/PastChanges.ts"
 import * as Client from "../Client.ts"
 import * as Flags from "../Flags.ts"
 import * as Output from "../Output.ts"
@@ -50,14 +51,17 @@ const print = ({ changes, revision }: ChangeSet) =>
     )
   })
 
+const textOfExtent = ({ newest, since }: PastChanges.Extent): string =>
+  since > Math.max(newest, 1)
+    ? `no history was kept up to revision ${newest}, or it was purged; the history starts at revision ${since}. To keep it without watchers, start every member with --keep-history`
+    : `the history starts at revision ${since}`
+
 /** The start of the history goes to stderr, so that stdout has the same form as in any watch. */
-const printPast = Effect.fnUntraced(function* (query: PastChanges.Query) {
-  const { newest, since } = yield* PastChanges.read(query, print)
-  yield* Output.complain(
-    since > Math.max(newest, 1)
-      ? `no history was kept up to revision ${newest}, or it was purged; the history starts at revision ${since}. To keep it without watchers, start every member with --keep-history`
-      : `the history starts at revision ${since}`
-  )
+const printPast = Effect.fnUntraced(function* (query: Omit<PastChanges.Query, "onStart">) {
+  const extent = yield* Deferred.make<PastChanges.Extent>()
+  const onStart = (known: PastChanges.Extent) => Deferred.succeed(extent, known)
+  yield* Stream.runForEachWhile(PastChanges.of({ ...query, onStart }), print)
+  yield* Output.complain(textOfExtent(yield* Deferred.await(extent)))
 })
 
 export const command = Command.make(
