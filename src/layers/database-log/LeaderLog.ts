@@ -13,6 +13,7 @@ import * as Semaphore from "effect/Semaphore"
 import * as Stream from "effect/Stream"
 import {
   type SharedLogFenced,
+  SharedLogInUse,
   SharedLogMoving,
   type SharedLogRolledBack,
   type SharedLogTrimmed,
@@ -40,7 +41,7 @@ import { Csprng } from "../../services/node/Csprng.ts"
 import type { LogChanges, LogTables, RecordName } from "../storage/LogEnvironment.ts"
 import * as LogPrefix from "../storage/LogPrefix.ts"
 import { retryWhileUnavailable, untilClosed } from "./CallDeadline.ts"
-import { isSameLead, isSamePosition } from "./Rules.ts"
+import { isSameLead, isSamePosition, mayBegin } from "./Rules.ts"
 
 /** The errors of opening a log in a database. */
 export type OpenFailure =
@@ -55,13 +56,16 @@ export type Needs = Csprng | SharedLog
 
 const pageBytes = 4 * Limits.mebibyte
 
-/** Makes this process the leader of the log. The database then rejects the previous leader's writes. */
-const begin = Effect.fnUntraced(function* () {
+/**
+ * Makes this process the leader of the log, in a term above `ownTerm`. The database then rejects the previous
+ * leader's writes.
+ */
+const begin = Effect.fnUntraced(function* (ownTerm: Term) {
   const shared = yield* SharedLog
   const csprng = yield* Csprng
   const leader = csprng.bytes(16).toString("hex")
   const { last, lead: previousLead } = yield* retryWhileUnavailable(shared, shared.head)
-  const newest = Math.max(previousLead.term, last.term) as Term
+  const newest = Math.max(previousLead.term, last.term, ownTerm) as Term
   const term = nextTerm(newest, csprng.bytes(nextTermBytes))
   const own: Lead = { term, leader }
   return { own, head: yield* retryWhileUnavailable(shared, shared.lead(own)) }
@@ -391,14 +395,30 @@ function batchesOf({ entries, records }: LogChanges): ReadonlyArray<LogChanges["
 
 const copyOf = (bytes: Buffer | undefined): Buffer | undefined => bytes && Buffer.from(bytes)
 
+/** Refuses a move's destination before the move fences the process that uses it. */
+export const requireUnused: Effect.Effect<void, SharedLogInUse | SharedLogUnavailable, SharedLog> =
+  Effect.gen(function* () {
+    const shared = yield* SharedLog
+    const head = yield* retryWhileUnavailable(shared, shared.head)
+    const records = yield* retryWhileUnavailable(shared, shared.records)
+    if (mayBegin(head, records.get(moving))) return
+    return yield* new SharedLogInUse({ log: shared.name ?? "(unnamed)" })
+  })
+
 /**
  * Takes over a log in the database and empties it, so that a directory's log can be moved there. The first
  * entry will follow position `after`. No process can open the database's log until the move is finished. An
  * unfinished move can always be restarted.
+ *
+ * `nodeTerm` is the moving node's term. In the backup of a log in a database, it is far above a new log's.
  */
-export const beginAfter = Effect.fnUntraced(function* (options: Options, after: Position.Position) {
+export const beginAfter = Effect.fnUntraced(function* (
+  options: Options,
+  { after, nodeTerm }: { readonly after: Position.Position; readonly nodeTerm: Term }
+) {
   const shared = yield* SharedLog
-  const { own: firstLead } = yield* begin()
+  yield* requireUnused
+  const { own: firstLead } = yield* begin(nodeTerm)
   yield* retryWhileUnavailable(shared, shared.begin(firstLead, after))
   // Copy in a new term, so that a late copy of `begin` cannot empty the log again.
   const own: Lead = { ...firstLead, term: (firstLead.term + 1) as Term }
@@ -433,7 +453,7 @@ function withPointerAt(
 /** Takes over the log and reads all of it. */
 export const open = Effect.fnUntraced(function* (options: Options) {
   const shared = yield* SharedLog
-  const { head, own } = yield* begin()
+  const { head, own } = yield* begin(Position.noTerm)
   const entries = yield* entriesOf(options.groupId, own, head)
   const stored = yield* retryWhileUnavailable(shared, shared.records)
   const records = withPointerAt(options.groupId, stored, head.trimmed)

@@ -169,7 +169,10 @@ const make = Effect.fnUntraced(function* ({ groupId, movable }: Options) {
     yield* BegunMove.note
     const { index, term } = store.snapshotPointer()
     const options = { groupId, generation: movable.generation, isOfDirectory: () => false }
-    const log = yield* LeaderLog.beginAfter(options, { index, term })
+    const log = yield* LeaderLog.beginAfter(options, {
+      after: { index, term },
+      nodeTerm: engine.status().term
+    })
     yield* Scope.addFinalizer(scope, log.giveUp)
     yield* Snapshot.failOnDamage(copyBulk(log))
     const finishMove = Effect.gen(function* (): Effect.fn.Return<

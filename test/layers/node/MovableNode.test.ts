@@ -9,8 +9,17 @@ import * as Option from "effect/Option"
 import * as References from "effect/References"
 import * as Stream from "effect/Stream"
 import * as TemporaryDirectory from "../../../scripts/processes/TemporaryDirectory.ts"
-import { NodeName, NodeStatus, Sealog } from "../../../src/index.ts"
+import type { Term } from "../../../src/domain/Ids.ts"
+import {
+  NodeName,
+  NodeProcedures,
+  NodeStatus,
+  restoreSnapshot,
+  runProcedure,
+  Sealog
+} from "../../../src/index.ts"
 import { MemoryDatabase } from "../../../src/layers/database-log/MemoryDatabase.ts"
+import { newHead } from "../../../src/layers/database-log/Rules.ts"
 import * as SharedLogMemory from "../../../src/layers/database-log/SharedLogMemory.ts"
 import * as MovableNode from "../../../src/layers/node/MovableNode.ts"
 import * as SharedNode from "../../../src/layers/node/SharedNode.ts"
@@ -59,6 +68,37 @@ class DyingDatabase extends MemoryDatabase {
 const move = Effect.flatMap(LogMove, (log) => log.move)
 
 describe("a log that moves from a node's data directory to a database", () => {
+  it.live("moves from the backup of a log in a database, whose term is far above a new log's", () =>
+    Effect.gen(function* () {
+      const folder = yield* TemporaryDirectory.make("movable")
+      const [to, directory] = [`${folder}/backup`, `${folder}/restored`]
+      const source = new MemoryDatabase()
+      const head = { ...newHead, lead: { term: (2 ** 30) as Term, leader: "earlier" } }
+      source.write(log, { ...source.read(log), head })
+      const save = runProcedure(NodeProcedures.saveSnapshot({ to }))
+      yield* Effect.provide(Effect.andThen(put("a", "1"), save), openShared(source))
+      yield* Effect.provide(runProcedure(restoreSnapshot({ from: to, ...options(directory) })), [
+        kek(),
+        quiet
+      ])
+      const database = new MemoryDatabase()
+      yield* Effect.provide(Effect.andThen(move, put("b", "2")), openMovable(database, directory))
+      const values = yield* Effect.provide(Effect.all([get("a"), get("b")]), openShared(database))
+      assert.deepStrictEqual(values, ["1", "2"])
+    })
+  )
+
+  it.live("is refused without fencing the process that uses the destination", () =>
+    Effect.gen(function* () {
+      const database = new MemoryDatabase()
+      const directory = yield* TemporaryDirectory.make("movable")
+      const user = yield* Layer.build(openShared(database))
+      const refusal = yield* Effect.flip(Effect.provide(move, openMovable(database, directory)))
+      assert.include(refusal.message, "already has a log named orders")
+      yield* Effect.provideContext(put("a", "1"), user)
+    })
+  )
+
   it.live("moves under load, and no write fails or is lost", () =>
     Effect.gen(function* () {
       const database = new MemoryDatabase()
