@@ -5,6 +5,7 @@
  * It measures one log in one process, and then one, two and three processes that each have a third of a
  * thousand logs. All logs are cut over. Every process has the same number of callers and connections.
  * It also measures what it costs to open an old log, whose only key was saved many times.
+ * With `--service`, it measures `sealog serve --database` instead.
  */
 import { join } from "node:path"
 import * as PgClient from "@effect/sql-pg/PgClient"
@@ -19,6 +20,7 @@ import { summaryOf } from "../test/support/Summary.ts"
 import * as AskedProcess from "./AskedProcess.ts"
 import type { Stretch } from "./cluster/Callers.ts"
 import * as Turns from "./cluster/Turns.ts"
+import * as Service from "./shared/Service.ts"
 
 const flags = {
   rounds: Flag.Int("rounds").pipe(
@@ -41,6 +43,14 @@ const flags = {
     Flag.withDefault(1_000),
     Flag.withDescription("Number of saves into the old log")
   ),
+  service: Flag.Boolean("service").pipe(
+    Flag.withDefault(false),
+    Flag.withDescription("Instead, compare `serve --database` with one node on disk")
+  ),
+  keys: Flag.Int("keys").pipe(
+    Flag.withDefault(100_000),
+    Flag.withDescription("With --service: number of keys for the start with an empty directory")
+  ),
   json: Flag.Boolean("json").pipe(
     Flag.withDefault(false),
     Flag.withDescription("Print the result as one line of JSON")
@@ -55,8 +65,9 @@ type Answer = Stretch & { readonly cpuMillis: number; readonly heapBytes: number
 const command = Command.make(
   "shared-bench",
   flags,
-  Effect.fnUntraced(function* ({ callers, json, logs, rounds, saves, seconds }) {
+  Effect.fnUntraced(function* ({ callers, json, keys, logs, rounds, saves, seconds, service }) {
     const url = yield* Postgres.start({ hasStandby: false })
+    if (service) return yield* Service.run({ url, callers, keys, rounds, seconds })
     const table = Effect.flatMap(
       SqlClient.SqlClient,
       (sql) => sql`CREATE TABLE plain (id bigserial PRIMARY KEY, name text, body bytea)`

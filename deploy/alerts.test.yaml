@@ -94,7 +94,7 @@ tests:
           - exp_labels: { severity: critical, job: sealog }
             exp_annotations:
               summary: The cluster has no leader, so writes and linearizable reads wait
-              do: Start nodes until a majority of the voters is running.
+              do: Start nodes until a majority of the voters is running. With --database, check the database, and read the instances' logs.
       - eval_time: 4m
         alertname: SealogDiskNearlyFull
         exp_alerts:
@@ -123,7 +123,7 @@ tests:
           - exp_labels: { severity: critical, job: sealog }
             exp_annotations:
               summary: The cluster has no leader, so writes and linearizable reads wait
-              do: Start nodes until a majority of the voters is running.
+              do: Start nodes until a majority of the voters is running. With --database, check the database, and read the instances' logs.
       - { eval_time: 12m, alertname: SealogTargetsVanished }
   # The targets vanish with their pods, one after the other.
   - interval: 15s
@@ -200,3 +200,28 @@ tests:
             exp_annotations:
               summary: The certificate of n2 has expired
               do: Replace the certificate and key files. No restart is needed.
+  # A service on a database: Prometheus cannot scrape the standby b. Later, the database stalls, and a becomes a standby too.
+  - interval: 15s
+    input_series:
+      - { series: 'up{job="sealog",instance="a"}', values: 1x40 }
+      - { series: 'up{job="sealog",instance="b"}', values: 0x40 }
+      - { series: 'sealog_database_holder{job="sealog",instance="a"}', values: 1x24 0x15 }
+      - { series: 'sealog_database_wait_seconds{job="sealog",instance="a"}', values: 0x19 10+15x4 0x15 }
+    alert_rule_test:
+      - { eval_time: 4m, alertname: SealogNodeDown }
+      - { eval_time: 4m, alertname: SealogNobodyLeads }
+      - { eval_time: 4m, alertname: SealogDatabaseStalled }
+      - eval_time: 6m
+        alertname: SealogDatabaseStalled
+        exp_alerts:
+          - exp_labels: { severity: critical, job: sealog, instance: a }
+            exp_annotations:
+              summary: The database of a does not commit, so writes and linearizable reads wait
+              do: Check the database and its synchronous standby. The instance continues by itself.
+      - eval_time: 9m
+        alertname: SealogNobodyLeads
+        exp_alerts:
+          - exp_labels: { severity: critical, job: sealog }
+            exp_annotations:
+              summary: The cluster has no leader, so writes and linearizable reads wait
+              do: Start nodes until a majority of the voters is running. With --database, check the database, and read the instances' logs.

@@ -4,6 +4,7 @@
  */
 import { type ChildProcess, execFileSync, spawn, spawnSync } from "node:child_process"
 import { chownSync, existsSync, readdirSync } from "node:fs"
+import { connect, createServer, type Socket } from "node:net"
 import { join } from "node:path"
 import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
@@ -58,6 +59,8 @@ export interface Server {
   readonly pause: Effect.Effect<Effect.Effect<void>>
   /** Runs a PostgreSQL program in the folder that holds the data directories. */
   readonly run: (program: string, ...line: ReadonlyArray<string>) => Effect.Effect<void>
+  /** Like `run`, but returns what the program printed. */
+  readonly output: (program: string, ...line: ReadonlyArray<string>) => Effect.Effect<string>
   readonly query: (...statements: ReadonlyArray<string>) => Effect.Effect<void>
 }
 
@@ -130,6 +133,14 @@ const serve = Effect.fnUntraced(function* (place: Place, data: string) {
       return Effect.sync(() => signalAll("SIGCONT"))
     }),
     run,
+    output: (program: string, ...line: ReadonlyArray<string>) =>
+      Effect.sync(() =>
+        execFileSync(join(bin, program), line, {
+          cwd: directory,
+          encoding: "utf8",
+          maxBuffer: 2 ** 28
+        })
+      ),
     query
   }
 })
@@ -183,3 +194,41 @@ export const start = ({ hasStandby }: { readonly hasStandby: boolean }) =>
   hasStandby
     ? Effect.map(startPair("synchronous"), ({ primary }) => primary.url)
     : Effect.map(startAlone, ({ primary }) => primary.url)
+
+/** A fixed address that leads to one server at a time, or to none, like a managed database's host. */
+export const address = Effect.fnUntraced(function* (first: Server) {
+  let target: Server | undefined = first
+  const sockets = new Set<Socket>()
+  const cut = () => {
+    for (const socket of sockets) socket.destroy()
+  }
+  const relay = createServer((client) => {
+    if (target === undefined) return void client.destroy()
+    const server = connect(target.port, "127.0.0.1")
+    for (const [from, to] of [
+      [client, server],
+      [server, client]
+    ] as const) {
+      sockets.add(from)
+      from.on("error", () => {}).pipe(to)
+      from.once("close", () => {
+        sockets.delete(from)
+        to.destroy()
+      })
+    }
+  })
+  const [port] = yield* keptPorts(1)
+  yield* Effect.acquireRelease(
+    Effect.callback<void>(
+      (resume) => void relay.listen(port, "127.0.0.1", () => resume(Effect.void))
+    ),
+    () => Effect.sync(() => void [relay.close(), cut()])
+  )
+  return {
+    url: `postgres://postgres@127.0.0.1:${port}/postgres`,
+    leadTo: (server: Server | undefined) => {
+      target = server
+      cut()
+    }
+  }
+})

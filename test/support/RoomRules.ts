@@ -60,6 +60,7 @@ export const rooms: Readonly<Record<string, ReadonlyArray<string>>> = {
     "rpc",
     "admission",
     "front",
+    "database-log",
     "node",
     "operations",
     "http"

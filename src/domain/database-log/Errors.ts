@@ -39,7 +39,7 @@ export class SharedLogMoving extends ReadableError.WithSchema<SharedLogMoving>()
   }
 ) {
   override get message() {
-    return "the log in the database is incomplete: a node began to move it there from its data directory, and has not finished. If that node has stopped, start it again to finish or restart the move"
+    return "the log in the database is incomplete: a node began to move it there from its data directory, and has not finished. If the move has stopped, run `sealog log move` or that program again"
   }
 }
 
@@ -118,7 +118,7 @@ const advice = {
   notAlone: "the cluster has other members; remove them first",
   notReady: "this node is not the leader yet; try again",
   notSealed:
-    "the `sealing` option is set, but the log is not encrypted; run NodeProcedures.encryptEverything first",
+    "it is not encrypted. First run `sealog encryption enable` or NodeProcedures.encryptEverything. To move plaintext, omit the command's KEK, or the `sealing` option",
   overtaken: "the node deleted old log entries before they could be copied; try again",
   database: "the database rejected the move"
 } as const

@@ -27,6 +27,8 @@ export interface Standing {
   readonly isEmpty: boolean
   /** How long the node has been without a leader. The value is 0 while a leader is known. */
   readonly leaderlessMillis: number
+  /** How long a commit has been waiting for the database, if the log is in one. */
+  readonly databaseWaitMillis?: number | undefined
   /** The reasons that other members gave for rejecting this node's connections. */
   readonly refusals: ReadonlyArray<string>
   /** How long a request waits for a leader. */
@@ -36,6 +38,9 @@ export interface Standing {
 /** What a node says after it has noticed that its log went back in time (SPEC §26). */
 export const rolledBack =
   "this node lacks entries that it has acknowledged, according to the leader, so it no longer votes. If its volume was restored from an older copy, stop the node and run `sealog member replace`. If the leader is faulty instead, stop that leader, and restart this node once with --forget-rollback"
+
+/** A restart of the database takes less, and requests outlast it. */
+export const databaseWaitMillisMax = 5_000
 
 /** Returns `undefined` if the node is ready. */
 export function unready(standing: Standing): Unready | undefined {
@@ -50,6 +55,11 @@ export function unready(standing: Standing): Unready | undefined {
   }
   // Earlier releases cannot decode a new reason. This one is true too: the node follows no leader.
   if (standing.isRolledBack === true) return { reason: "NoLeader", detail: rolledBack }
+  const { databaseWaitMillis = 0 } = standing
+  if (databaseWaitMillis >= databaseWaitMillisMax) {
+    const detail = `the database has not confirmed a commit for ${Math.floor(databaseWaitMillis / 1_000)} s`
+    return { reason: "NoLeader", detail }
+  }
   // Rejected connections matter only while there is no leader. With a leader, the node can still serve.
   const isLeaderless = leaderlessMillis > 0
   if (isLeaderless && refusals.length > 0) {

@@ -123,3 +123,6 @@ function assertRelated({ freeBytesHalt, freeBytesMin }: SpaceMarks): void {
     "at freeBytesMin, unsaved writes and one administrative command still fit"
   )
 }
+
+/** A state in memory has no disk, and reports nearly the largest integer as its free space. */
+export const isInMemory = (freeBytes: number): boolean => freeBytes > Number.MAX_SAFE_INTEGER / 2

@@ -137,7 +137,7 @@ export class NoNodeInDirectory extends ReadableError.WithSchema<NoNodeInDirector
   override get message() {
     if (this.isDenied === true)
       return `permission denied: this user cannot read ${this.directory}; ${adviceOnOwner(this.directory)}`
-    return `${this.directory} does not contain a node's data; use the directory that you passed to \`serve --data-dir\``
+    return `${this.directory} does not contain a node's data; use the directory that you passed to \`serve --data-dir\`. With --database, that directory is only a cache: work on a backup from \`snapshot save\` instead`
   }
 }
 

@@ -10,6 +10,7 @@ import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
 import * as Redacted from "effect/Redacted"
 import type { SuccessOf } from "../../domain/api/Operations.ts"
+import * as Target from "../../domain/api/Target.ts"
 import * as Endpoint from "../../domain/Endpoint.ts"
 import { type Grant, roles } from "../../domain/grants/Access.ts"
 import type { FileState } from "../../domain/grants/UsedClusterKeys.ts"
@@ -46,6 +47,12 @@ const name = Argument.String("NAME").pipe(
 const loopbackHint =
   "; the nodes listen on this machine only. To serve remote clients, restart the nodes with another --listen address"
 
+/** A node on a database does not know its standbys, so a new file gets every address that the caller has. */
+const givenEndpoints = Effect.fnUntraced(function* ({ access, endpoint }: Client.ConnectionFlags) {
+  const targets = endpoint ?? (access === undefined ? [] : (yield* Client.read(access)).endpoints)
+  return targets.filter((target) => !Target.isLocalSocket(target)).map(Target.format)
+})
+
 const add = Command.make(
   "add",
   {
@@ -72,7 +79,10 @@ const add = Command.make(
   },
   Effect.fnUntraced(function* ({ name, out: path, prefix, role, ...options }) {
     const client = yield* Client.connect(options)
-    const endpoints = yield* GrantAccess.endpointsOf(client)
+    const [first, ...others] = yield* GrantAccess.endpointsOf(client)
+    const standbys = (yield* client.status).isInDatabase ? yield* givenEndpoints(options) : []
+    const rest = new Set([...others, ...standbys].filter((endpoint) => endpoint !== first))
+    const endpoints = [first, ...rest] as const
     const request = { name, role, prefix: prefix ?? "" }
     // Create the file first, so that no access is granted if the file cannot be created.
     yield* NewFile.write(path, (write) =>

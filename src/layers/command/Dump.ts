@@ -10,6 +10,7 @@ import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import * as Flags from "./Flags.ts"
 import type * as LogDump from "./LogDump.ts"
+import * as Move from "./Move.ts"
 import * as Output from "./Output.ts"
 
 const directory = Flags.dataDirectory
@@ -51,8 +52,8 @@ const dumpLog = Command.make(
 ).pipe(Command.withDescription("Print the log of a stopped node, one line for each entry"))
 
 export const log = Command.make("log").pipe(
-  Command.withDescription("Inspect the log"),
-  Command.withSubcommands([dumpLog])
+  Command.withDescription("Inspect the log, or move it into a database"),
+  Command.withSubcommands([dumpLog, Move.command])
 )
 
 const dumpSidecar = Command.make(

@@ -10,7 +10,7 @@
  * - 0: success.
  * - 1: the request was refused or failed, or the item was not found.
  * - 70: the node halted at an entry that it could not apply, or hit a bug (SPEC §11).
- * - 75: name resolution failed, or a node's address or key service is away. Try again.
+ * - 75: name resolution failed, or a node's address, key service or database is away. Try again.
  * - 126, 127: `sealog run` could not start its command.
  * - 130: the command was interrupted.
  *
@@ -89,6 +89,16 @@ class KeyServiceAway extends Data.TaggedError("KeyServiceAway")<{
   override get message() {
     return this.cause.message
   }
+}
+
+/** A command cannot use its database, or a flag for it, until the operator changes something. */
+export class DatabaseRefused extends Data.TaggedError("DatabaseRefused")<{
+  readonly message: string
+}> {}
+
+/** A command did not start, because its database stayed away. */
+export class DatabaseAway extends Data.TaggedError("DatabaseAway")<{ readonly message: string }> {
+  override readonly [Runtime.errorExitCode] = exitCodeTemporary
 }
 
 /** A damaged node has found no peer to rebuild its state from. The peers may be back at the next start. */

@@ -3,7 +3,8 @@
  * because the cluster has no leader or no quorum.
  *
  * After such a failure, this module briefly checks which members are unreachable. It adds their names to the
- * error message, but never changes the error's name or the exit code.
+ * error message, but never changes the error's name or the exit code. A log in a database has no other
+ * members, so the message then says that, or that the database is away.
  * Proof: `test/layers/command/QuorumDiagnosis.test.ts`, `test/e2e/Quorum.test.ts`.
  */
 import * as Context from "effect/Context"
@@ -55,7 +56,9 @@ export class FailureWithAbsence extends Data.TaggedError("FailureWithAbsence")<{
 }> {
   override get message() {
     const namesThem = this.cause instanceof NotLeader && this.cause.absent !== undefined
-    return namesThem ? this.sentence : `${this.cause.message}; ${this.sentence}`
+    return namesThem || this.sentence === noMembers
+      ? this.sentence
+      : `${this.cause.message}; ${this.sentence}`
   }
 }
 
@@ -95,12 +98,32 @@ const canBeAbsence = (error: unknown): error is Error =>
     ? canBeAbsence(error.cause)
     : error instanceof Error && "_tag" in error && tags.has(error._tag)
 
+/** The refusals whose advice assumes that the node can have other members. */
+const memberTags: ReadonlySet<unknown> = new Set<FailureMeaning.Tag | "MemberIsThere">([
+  "InvitationRefused",
+  "LastVoter",
+  "MemberIsThere",
+  "MemberNameTaken",
+  "MemberUnknown",
+  "NewcomerUnknown",
+  "NodeNotIntroduced",
+  "NotALearner"
+])
+
+const isAboutMembers = (error: unknown): error is Error =>
+  error instanceof Error && "_tag" in error && memberTags.has(error._tag)
+
+const noMembers =
+  "this command does not apply, because the log is in a database and has no other members. For a standby, start another instance with the same --database; to hand over to a standby, stop this instance"
+
 const surveyMillisMax = 5_000
 
 const surveyed = Effect.fnUntraced(
-  function* (connect: Connect) {
+  function* (connect: Connect, error: Error) {
     const client = yield* connect
     const status = yield* client.status
+    if (isAboutMembers(error)) return status.isInDatabase === true ? noMembers : undefined
+    if (status.isInDatabase === true) return status.unready?.detail
     // If the connected node was removed from the cluster, do not report the members as unreachable. A removed
     // node cannot reach any member, even if all members are healthy.
     if (status.unready?.reason === "Removed") return undefined
@@ -124,9 +147,9 @@ export const explain = <A, E, R>(
       connect = given
     }
     const withAbsence = (error: E): Effect.Effect<never, E | FailureWithAbsence> =>
-      connect === undefined || !canBeAbsence(error)
+      connect === undefined || !(canBeAbsence(error) || isAboutMembers(error))
         ? Effect.fail(error)
-        : Effect.flatMap(surveyed(connect), (sentence) =>
+        : Effect.flatMap(surveyed(connect, error), (sentence) =>
             Effect.fail(
               sentence === undefined ? error : new FailureWithAbsence({ cause: error, sentence })
             )

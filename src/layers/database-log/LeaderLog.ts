@@ -38,6 +38,7 @@ import {
   type Snapshot
 } from "../../services/database-log/SharedLog.ts"
 import { Csprng } from "../../services/node/Csprng.ts"
+import * as RunningClock from "../runtime/RunningClock.ts"
 import type { LogChanges, LogTables, RecordName } from "../storage/LogEnvironment.ts"
 import * as LogPrefix from "../storage/LogPrefix.ts"
 import { retryWhileUnavailable, untilClosed } from "./CallDeadline.ts"
@@ -119,6 +120,8 @@ export class LeaderLog {
   private deferredRecords = new Map<string, Buffer>()
   private readonly oneAtATime = Semaphore.makeUnsafe(1).withPermits(1)
   private readonly closing = Deferred.makeUnsafe<void>()
+  /** For each append and confirmation that the database has not answered: how long it has waited. */
+  private readonly waits = new Set<() => number>()
   private bytes = 0
   private own: Lead
   private commits = 0
@@ -192,6 +195,23 @@ export class LeaderLog {
     )
   }
 
+  /** How long the oldest unanswered append or confirmation has waited, or 0. */
+  waitMillis(): number {
+    return this.waits.values().next().value?.() ?? 0
+  }
+
+  private timed<A, E>(call: Effect.Effect<A, E>): Effect.Effect<A, E> {
+    return Effect.flatMap(RunningClock.now, (now) => {
+      const startMillis = now()
+      const wait = (): number => now() - startMillis
+      return Effect.acquireUseRelease(
+        Effect.sync(() => this.waits.add(wait)),
+        () => call,
+        () => Effect.sync(() => this.waits.delete(wait))
+      )
+    })
+  }
+
   private orStop<A>(operation: string, work: Effect.Effect<A, unknown>) {
     return work.pipe(
       Effect.mapError((cause) => new LogWriteFailure({ operation, cause })),
@@ -215,7 +235,7 @@ export class LeaderLog {
   /** Confirms that this process is still the leader, and that the database has lost no acknowledged entry. */
   readonly check: Effect.Effect<void, LogWriteFailure> = Effect.suspend(() => {
     const { own } = this
-    return this.asLeader(
+    const confirmation = this.asLeader(
       "confirm leadership",
       Effect.catchTag(this.shared.confirm(own, this.last), "SharedLogFenced", (failure) =>
         // `SharedLogFenced` also occurs if this process raised its own term during the call. The process is
@@ -225,6 +245,7 @@ export class LeaderLog {
           : this.oneAtATime(Effect.suspend(() => this.shared.confirm(this.own, this.last)))
       )
     )
+    return this.timed(confirmation)
   })
 
   readonly tables: LogTables = {
@@ -335,7 +356,7 @@ export class LeaderLog {
     const { last: after, own } = this
     const commit = this.commits + 1
     const append = this.shared.append({ lead: own, commit, after, entries, records: recordsByName })
-    return Effect.map(this.asLeader(operation, append), () => {
+    return Effect.map(this.timed(this.asLeader(operation, append)), () => {
       this.commits = commit
       this.deferredRecords = new Map()
       const last = entries.at(-1)

@@ -95,6 +95,7 @@ export class MovableLog {
       keep: (snapshot) =>
         Effect.suspend(() => this.destination?.lead.keep(snapshot) ?? Effect.void),
       snapshotBytes: () => this.destination?.lead.snapshotBytes(),
+      waitMillis: () => this.destination?.lead.waitMillis() ?? 0,
       contents: Effect.provideContext(this.contents(), context),
       failed: Effect.flatMap(
         Deferred.await(this.whenMoved),

@@ -40,6 +40,7 @@ export interface Options {
   readonly lookAgain?: { readonly min: Duration.Input; readonly max: Duration.Input } | undefined
 }
 
+export const defaultTablePrefix = "sealog"
 const connectionsMax = 1_000
 
 /**
@@ -52,7 +53,7 @@ export const check = Effect.fnUntraced(function* ({
   log,
   lookAgain = pollMillis,
   patience = defaultPatienceMillis,
-  tablePrefix = "sealog",
+  tablePrefix = defaultTablePrefix,
   ...others
 }: Options) {
   if (typeof log !== "string" || !isName(log)) {

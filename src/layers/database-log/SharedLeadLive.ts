@@ -51,6 +51,7 @@ export const make = Effect.fnUntraced(function* (log: LeaderLog) {
     confirmed,
     keep: (snapshot) => Effect.flatMap(snapshot, (value) => log.keep(value)),
     snapshotBytes: () => log.snapshotBytes,
+    waitMillis: () => log.waitMillis(),
     contents: Contents.read(yield* SharedLog),
     failed: Deferred.await(log.failure),
     giveUp: log.giveUp

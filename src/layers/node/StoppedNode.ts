@@ -12,11 +12,11 @@ import { NoNodeInDirectory } from "../../domain/state/Errors.ts"
 import * as PathAccess from "../runtime/PathAccess.ts"
 import * as Node from "./Node.ts"
 
-export const stores = ({ directory }: { readonly directory: string }) =>
+export const stores = ({ directory, mayBeMoved }: Parameters<typeof Node.storesOffline>[0]) =>
   Layer.unwrap(
     Effect.suspend(() =>
       existsSync(join(directory, "log"))
-        ? Effect.succeed(Node.storesOffline({ directory }))
+        ? Effect.succeed(Node.storesOffline({ directory, mayBeMoved }))
         : Effect.fail(absenceIn(directory))
     )
   )

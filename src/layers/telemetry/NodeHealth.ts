@@ -23,12 +23,18 @@ const bad = (text: string): Verdict => ({ isGood: false, text: PrintableText.inL
 export class NodeHealth {
   private waitsFor: string | undefined = undefined
   private node: NodeStatus["Service"] | undefined = undefined
+  private isStandby = false
   private isServing = false
   private isStopping = false
 
   /** Records that the node is waiting to join a cluster. `detail` says what it is waiting for. */
   waiting(detail: string): void {
     this.waitsFor = detail
+  }
+
+  /** Records whether the process waits for the seat of a log in a database. */
+  standingBy(isStandby: boolean): void {
+    this.isStandby = isStandby
   }
 
   /** Records that the node has passed all of its start-up checks. */
@@ -56,6 +62,7 @@ export class NodeHealth {
     const { unready } = this
     if (unready !== undefined) return bad(`${unready.reason}: ${unready.detail}`)
     if (this.isStopping) return bad("stopping")
+    if (this.isStandby) return bad("standby")
     if (this.isServing) return good
     return this.node === undefined && this.waitsFor !== undefined
       ? bad(`AdmissionWaiting: ${this.waitsFor}`)

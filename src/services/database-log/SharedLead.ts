@@ -30,6 +30,8 @@ export class SharedLead extends Context.Service<
      * log has not moved to the database.
      */
     readonly snapshotBytes: () => number | undefined
+    /** How long the oldest unanswered append or confirmation has waited for the database, or 0. */
+    readonly waitMillis: () => number
     /**
      * Reads what the database holds of the log. While the log has not moved there, returns what became of a
      * begun move, or `undefined` if there is none.

@@ -104,6 +104,9 @@ const samples: {
   IntroductionRefused: { name: "n2", reason: "otherBootstrapList", detail: "in words" },
   Draining: {},
   Stopping: {},
+  StandingBy: {},
+  SeatTaken: {},
+  SeatLost: { reason: "in words" },
   Halted: { error: "LogWriteFailure", reason: "in words" }
 }
 

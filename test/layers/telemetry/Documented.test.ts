@@ -12,6 +12,7 @@ import { meanings } from "../../../src/domain/api/FailureMeaning.ts"
 import * as NodeKey from "../../../src/domain/peer/NodeKey.ts"
 import { eventTags } from "../../../src/domain/telemetry/NodeEvent.ts"
 import { MemoryDisk } from "../../../src/layers/storage/MemoryDisk.ts"
+import * as DatabaseMetrics from "../../../src/layers/telemetry/DatabaseMetrics.ts"
 import * as PeerMetrics from "../../../src/layers/telemetry/PeerMetrics.ts"
 import * as ProcessMetrics from "../../../src/layers/telemetry/ProcessMetrics.ts"
 import {
@@ -59,7 +60,11 @@ it.effect("the generated sections of docs/reference match the current code", (co
         ...family,
         labels: ["peer"]
       }))
-      const metrics = [...ofNode, ...ofPeers].toSorted((one, other) =>
+      const ofDatabase = DatabaseMetrics.families(() => undefined).map((family) => ({
+        ...family,
+        labels: []
+      }))
+      const metrics = [...ofNode, ...ofPeers, ...ofDatabase].toSorted((one, other) =>
         one.name < other.name ? -1 : 1
       )
       const hasProc = existsSync("/proc/self")

@@ -68,8 +68,12 @@ export const textOf = (clusterAudit: ClusterAudit, isClean: boolean): string => 
     ])
   ])
   const exception = EncryptionAudit.exceptionOf(clusterAudit)
+  const copies =
+    EncryptionAudit.outOfReachOf(clusterAudit).outOfReach === undefined
+      ? ""
+      : "; PostgreSQL's own copies and the caches of stopped instances can still hold some: see docs/operate/postgresql.md"
   const verdict = isClean
-    ? `no plaintext is left on any member${exception}`
+    ? `no plaintext is left on any member${exception}${copies}`
     : "not everything is proven to be encrypted"
   return [
     table,

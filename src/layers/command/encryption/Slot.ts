@@ -28,6 +28,7 @@ import * as ZeroSlot from "../../../domain/encryption/ZeroSlot.ts"
 import * as Idempotent from "../../client/Idempotent.ts"
 import type * as RpcClientSocket from "../../client/RpcClientSocket.ts"
 import * as ChangeKek from "../../operations/ChangeKek.ts"
+import { databaseCopies } from "../../operations/EncryptionAudit.ts"
 import type * as RollingScrub from "../../operations/RollingScrub.ts"
 import * as CommandClient from "../Client.ts"
 import * as KekSource from "../KekSource.ts"
@@ -253,17 +254,32 @@ const adviceOf = ({
   return `${waitsText(waitsFor)}${oldFiles}${files}${rest}`
 }
 
+/** Names the copies of a log in a database that a removed KEK can still decrypt. */
+const makeDatabaseNote = (client: Client) =>
+  Effect.map(client.status, ({ isInDatabase }) =>
+    isInDatabase === true
+      ? {
+          json: { outOfReach: databaseCopies },
+          text: `\nout of reach, and still open to a removed KEK: ${databaseCopies.join(", ")}`
+        }
+      : { json: {}, text: "" }
+  )
+
 const remove = Command.make(
   "remove",
   { names: Argument.variadic(name, { min: 1 }), ...CommandClient.flags },
   Effect.fnUntraced(function* ({ names, ...flags }) {
     const client = yield* CommandClient.connect(flags)
     yield* Warnings.ofFingerprint(client)
+    const note = yield* makeDatabaseNote(client)
     const json = yield* Progress.rendering(showRemoval(client), (report) =>
       ChangeKek.removeSlots(client, names, report, report)
     )
     const what = SlotTables.removalText(names, json.removed)
-    yield* Output.answer({ json, text: `${what}${adviceOf(json)}` })
+    yield* Output.answer({
+      json: { ...json, ...note.json },
+      text: `${what}${adviceOf(json)}${note.text}`
+    })
   }, Effect.scoped)
 ).pipe(
   Command.withDescription(
@@ -289,12 +305,13 @@ export const rotateKek = Command.make(
     const kek = yield* loadNewKek(flags, name)
     const client = yield* CommandClient.connect(flags)
     yield* Warnings.ofFingerprint(client)
+    const note = yield* makeDatabaseNote(client)
     const json = yield* Progress.rendering(showRemoval(client), (report) =>
       ChangeKek.change(client, { name, kek, keep }, report, report)
     )
     yield* Output.answer({
-      json,
-      text: `${SlotTables.replacementText(json)}${adviceOf(json)}`
+      json: { ...json, ...note.json },
+      text: `${SlotTables.replacementText(json)}${adviceOf(json)}${note.text}`
     })
   }, Effect.scoped)
 ).pipe(Command.withDescription("Replace the KEK that nodes start with; safe to run again"))

@@ -2,18 +2,36 @@
  * Defines the flags of `sealog serve`. The implementation, `Serve`, is imported only when the command runs.
  * Other commands do not need the node's code, and start in a third of the time without it.
  */
+
+import * as CliError from "effect/cli/CliError"
 import * as Command from "effect/cli/Command"
+import * as Flag from "effect/cli/Flag"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
+import * as DatabaseFlags from "../DatabaseFlags.ts"
+import { DatabaseRefused } from "../Failure.ts"
 import * as Flags from "../Flags.ts"
 import * as KekSource from "../KekSource.ts"
 import { CommandProcess } from "../Process.ts"
+import type { InDatabase, OnDisk } from "./Options.ts"
 
 export const command = Command.make(
   "serve",
   {
-    directory: Flags.dataDirectory,
-    nodeName: Flags.nodeName,
+    directory: Flag.optional(
+      Flag.withDescription(
+        Flags.dataDirectory,
+        "Data directory of the node; required without --database"
+      )
+    ),
+    nodeName: Flag.optional(
+      Flag.withDescription(
+        Flags.nodeName,
+        "Name of the node; required without --database. It cannot change once the data directory has been created"
+      )
+    ),
+    database: Flag.optional(DatabaseFlags.database),
+    ...DatabaseFlags.others,
     listen: Flags.listen,
     advertise: Flags.advertise,
     metricsListen: Flags.metricsListen,
@@ -45,9 +63,17 @@ export const command = Command.make(
   },
   Effect.fnUntraced(
     function* (options) {
+      const place = yield* placeOf({
+        ...options,
+        database: Option.getOrUndefined(options.database),
+        directory: Option.getOrUndefined(options.directory),
+        nodeName: Option.getOrUndefined(options.nodeName)
+      })
+      yield* DatabaseFlags.withholdUrl
       const { serve } = yield* Effect.promise(() => import("./Serve.ts"))
       yield* serve({
         ...options,
+        ...place,
         advertise: Option.getOrUndefined(options.advertise),
         metricsListen: Option.getOrUndefined(options.metricsListen),
         tlsCertificateFile: Option.getOrUndefined(options.tlsCertificateFile),
@@ -67,3 +93,23 @@ export const command = Command.make(
     )
   )
 ).pipe(Command.withDescription("Run a node"))
+
+/** Without `--database`, a missing flag is reported as the parser reports any required flag. */
+function placeOf(
+  flags: Omit<InDatabase, "database"> & { readonly database: string | undefined }
+): Effect.Effect<InDatabase | OnDisk, CliError.ShowHelp | DatabaseRefused> {
+  const { database, databaseLog, databasePasswordFile, directory, nodeName } = flags
+  if (database !== undefined) {
+    return Effect.succeed({ database, databaseLog, databasePasswordFile, directory, nodeName })
+  }
+  if ((databaseLog ?? databasePasswordFile) !== undefined) {
+    const message = `--database-${databaseLog === undefined ? "password-file" : "log"} needs --database, or SEALOG_DATABASE`
+    return Effect.fail(new DatabaseRefused({ message }))
+  }
+  if (directory !== undefined && nodeName !== undefined) {
+    return Effect.succeed({ database, directory, nodeName })
+  }
+  const option = directory === undefined ? "data-dir" : "name"
+  const errors = [new CliError.MissingOption({ option })]
+  return Effect.fail(new CliError.ShowHelp({ commandPath: ["sealog", "serve"], errors }))
+}

@@ -33,7 +33,8 @@ const waitingEvents: ReadonlySet<unknown> = new Set<NodeEventTag>([
   "AdmissionWaiting",
   "IntroductionRefused",
   "RebuildStarted",
-  "RebuildWaiting"
+  "RebuildWaiting",
+  "StandingBy"
 ])
 
 const isWaitingEvent = ({ fiber }: Logger.Options<unknown>): boolean =>

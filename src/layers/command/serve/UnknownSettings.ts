@@ -41,8 +41,8 @@ const kubernetesPattern =
   /^SEALOG(_\w+)?_(SERVICE_HOST|SERVICE_PORT(_\w+)?|PORT(_\d+_(TCP|UDP|SCTP)(_(ADDR|PORT|PROTO))?)?)$/
 
 /** Also true if a permission hides the data, so that the start fails with that cause. */
-export const hasData = (directory: string): boolean =>
-  PathAccess.mayExist(join(directory, "log", "data.mdb"))
+export const hasData = (directory: string | undefined): boolean =>
+  directory !== undefined && PathAccess.mayExist(join(directory, "log", "data.mdb"))
 
 const isSetting = (name: string): boolean =>
   Flags.variables.has(name) || otherVariables.has(name) || name.startsWith("SEALOG_TEST_")
@@ -55,7 +55,7 @@ export const checked = ({
   directory,
   kekVariable
 }: {
-  readonly directory: string
+  readonly directory: string | undefined
   readonly kekVariable: string | undefined
 }): Effect.Effect<ReadonlyArray<string>, SettingUnknown> =>
   Effect.gen(function* () {

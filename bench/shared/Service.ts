@@ -1,0 +1,130 @@
+/**
+ * Measures `sealog serve --database` on a local PostgreSQL: its rates beside one node on disk, its takeovers,
+ * and its start with an empty directory. Both sides are encrypted, and values have 1 KiB.
+ */
+import { join } from "node:path"
+import * as Context from "effect/Context"
+import * as Effect from "effect/Effect"
+import * as Layer from "effect/Layer"
+import * as NodeProcess from "../../scripts/processes/NodeProcess.ts"
+import * as TemporaryDirectory from "../../scripts/processes/TemporaryDirectory.ts"
+import * as SealogClient from "../../src/layers/client/SealogClient.ts"
+import { KvStore } from "../../src/services/requests/KvStore.ts"
+import { summaryOf } from "../../test/support/Summary.ts"
+import * as Callers from "../cluster/Callers.ts"
+import * as Footprint from "../cluster/Footprint.ts"
+import * as Turns from "../cluster/Turns.ts"
+
+export interface Options {
+  readonly url: string
+  readonly callers: number
+  readonly keys: number
+  readonly rounds: number
+  readonly seconds: number
+}
+
+const launch = { environment: { SEALOG_BEGIN_IN_PLAINTEXT: "false" } }
+
+const makePlace = Effect.fnUntraced(function* (url: string) {
+  const directory = yield* TemporaryDirectory.make("service-bench")
+  const kekFile = join(directory, "kek")
+  yield* NodeProcess.run("kek", "generate", "--out", kekFile)
+  const common = ["serve", "--listen", "127.0.0.1:0", "--kek-file", kekFile]
+  let count = 0
+  const empty = (): ReadonlyArray<string> => ["--data-dir", join(directory, String(count++))]
+  return {
+    onDisk: Effect.suspend(() =>
+      NodeProcess.start([...common, ...empty(), "--name", "n1"], launch)
+    ),
+    instance: (log: string) =>
+      NodeProcess.start([...common, ...empty(), "--database", url, "--database-log", log], launch)
+  }
+})
+type Place = Effect.Success<ReturnType<typeof makePlace>>
+
+const storeOf = Effect.fnUntraced(function* (running: NodeProcess.Running) {
+  const { address } = yield* NodeProcess.ready(running)
+  return Context.get(yield* Layer.build(SealogClient.layer({ endpoints: [address] })), KvStore)
+})
+
+const fill = (store: KvStore["Service"], count: number) =>
+  Effect.forEach(
+    Array.from({ length: count }, (_, at) => Buffer.from(`key-${at}`)),
+    (key) => store.put(key, Buffer.alloc(Callers.valueBytes, 0x5a)),
+    { concurrency: 256, discard: true }
+  )
+
+const secondsOf = <A, E, R>(work: Effect.Effect<A, E, R>): Effect.Effect<number, E, R> =>
+  Effect.suspend(() => {
+    const startedAt = performance.now()
+    return Effect.map(work, () => (performance.now() - startedAt) / 1_000)
+  })
+
+const compareRates = Effect.fnUntraced(function* (place: Place, options: Options) {
+  const { callers, rounds, seconds } = options
+  const stores = [
+    yield* storeOf(yield* place.instance("rates")),
+    yield* storeOf(yield* place.onDisk)
+  ]
+  for (const store of stores) yield* fill(store, Callers.keyCount)
+  const getting = (store: KvStore["Service"]) => Effect.suspend(() => store.get(Callers.anyKey()))
+  for (const [name, callOf] of Object.entries({ puts: Callers.puttingTo, gets: getting })) {
+    const turns = stores.map((store) => ({
+      name,
+      round: Callers.runFor(seconds, { callers, call: callOf(store) })
+    }))
+    yield* Turns.take(turns, 1)
+    const results = yield* Turns.take(turns, rounds)
+    const [database, disk] = results.map(
+      ({ rounds }) => summaryOf(rounds.map(({ perSecond }) => perSecond)).median
+    ) as [number, number]
+    const errors = results.flatMap(({ rounds }) => rounds).reduce((sum, one) => sum + one.errors, 0)
+    console.log(
+      `${name} of ${callers} callers: ${database.toFixed(0)}/s in the database, ${disk.toFixed(0)}/s on disk, ratio ${(database / disk).toFixed(2)}, ${errors} errors`
+    )
+  }
+}, Effect.scoped)
+
+/** Measures from the holder's signal to the standby's ready line. */
+const timeTakeovers = Effect.fnUntraced(function* (place: Place, { rounds }: Options) {
+  let holder = yield* place.instance("takeovers")
+  yield* Effect.scoped(Effect.flatMap(storeOf(holder), (store) => fill(store, 100)))
+  for (const signal of ["SIGTERM", "SIGKILL"] as const) {
+    const times: Array<number> = []
+    for (let round = 0; round < rounds; round++) {
+      const standby = yield* place.instance("takeovers")
+      yield* standby.said(/event=StandingBy/)
+      holder.kill(signal)
+      times.push(yield* secondsOf(standby.firstLine))
+      holder = standby
+    }
+    const all = times.map((seconds) => seconds.toFixed(1)).join(", ")
+    console.log(`takeover after ${signal}: ${all} s`)
+  }
+}, Effect.scoped)
+
+const timeStart = Effect.fnUntraced(function* (place: Place, keyCount: number) {
+  const log = `start${keyCount}`
+  const writer = yield* place.instance(log)
+  yield* Effect.scoped(Effect.flatMap(storeOf(writer), (store) => fill(store, keyCount)))
+  writer.kill("SIGTERM")
+  yield* writer.end
+  const instance = yield* place.instance(log)
+  let peakBytes = 0
+  const sample = Effect.sync(() => {
+    peakBytes = Math.max(peakBytes, Footprint.anonymousBytesOf(instance.pid))
+  })
+  yield* Effect.forkScoped(Effect.forever(Effect.delay(sample, 100)))
+  const seconds = yield* secondsOf(instance.firstLine)
+  console.log(
+    `start with an empty directory, ${keyCount} keys: ${seconds.toFixed(1)} s, at most ${(peakBytes / 2 ** 20).toFixed(0)} MiB anonymous`
+  )
+}, Effect.scoped)
+
+export const run = Effect.fnUntraced(function* (options: Options) {
+  const place = yield* makePlace(options.url)
+  yield* compareRates(place, options)
+  yield* timeTakeovers(place, options)
+  for (const keyCount of [Math.ceil(options.keys / 10), options.keys])
+    yield* timeStart(place, keyCount)
+})

@@ -1,0 +1,147 @@
+/**
+ * Reads a PostgreSQL URL as `psql` does. But by default, a remote host gets verified TLS, and a local none.
+ *
+ * A problem never quotes the URL, because a character that was not percent-encoded can move a password into
+ * any of its parts. Proof: `test/domain/database-log/DatabaseUrl.test.ts`.
+ */
+import * as Result from "effect/Result"
+import * as Endpoint from "../Endpoint.ts"
+
+export interface Tls {
+  readonly verifies: "nothing" | "authority" | "name"
+  /** Without this file, Node's authorities count. */
+  readonly authorityFile: string | undefined
+  readonly certificateFile: string | undefined
+  readonly keyFile: string | undefined
+  readonly minVersion: "TLSv1.3" | undefined
+}
+
+export interface DatabaseUrl {
+  /** A host, or the directory of a Unix socket. */
+  readonly host: string
+  readonly port: number
+  readonly user: string | undefined
+  readonly password: string | undefined
+  readonly database: string | undefined
+  readonly applicationName: string | undefined
+  readonly options: string | undefined
+  /** The ways to connect, in the order in which to try them. `undefined` is without TLS. */
+  readonly ways: readonly [Tls | undefined, ...ReadonlyArray<Tls | undefined>]
+}
+
+type Parameters = ReadonlyMap<string, string>
+
+const form =
+  /^postgres(?:ql)?:\/\/(?:([^:/?@]*)(?::([^/]*))?@)?(\[[^\]/@]*\]|[^:/?#@]*)(?::(\d*))?(?:\/([^?#@]*))?(?:\?(.*))?$/
+
+const malformed =
+  "it must be a URL with one host, such as postgres://USER@HOST:5432/DATABASE. Percent-encode special characters in a password, or pass it with --database-password-file"
+
+/** A failure is the end of a sentence that says what to change. */
+export function parse(text: string): Result.Result<DatabaseUrl, string> {
+  const parameters = parametersOf(text.trim())
+  if (parameters === undefined) return Result.fail(malformed)
+  const host = parameters.get("host") ?? "localhost"
+  const port = Number(parameters.get("port") ?? 5432)
+  const isPort = Number.isInteger(port) && port >= 1 && port <= 65_535
+  if (host.includes(",") || !isPort) return Result.fail(malformed)
+  for (const [name, { accepts, advice }] of Object.entries(demands)) {
+    const value = parameters.get(name)
+    if (value === undefined || accepts?.test(value) === true) continue
+    return Result.fail(`Sealog cannot meet its parameter \`${name}\`; ${advice ?? "remove it"}`)
+  }
+  return Result.map(waysOf(host, parameters), (ways) => ({
+    host,
+    port,
+    user: parameters.get("user"),
+    password: parameters.get("password"),
+    database: parameters.get("dbname"),
+    applicationName: parameters.get("application_name"),
+    options: parameters.get("options"),
+    ways
+  }))
+}
+
+/** A parameter of the query overrides the same part of the URL. An empty value counts as absent. */
+function parametersOf(text: string): Parameters | undefined {
+  const [isUrl, user, password, host, port, dbname, query = ""] = form.exec(text) ?? []
+  if (isUrl === undefined) return undefined
+  const parts = { user, password, host: host?.replace(/^\[(.*)\]$/, "$1"), port, dbname }
+  const pairs = query
+    .split("&")
+    .filter((pair) => pair !== "")
+    .map((pair) => /^([\w.-]+)=(.*)$/.exec(pair)?.slice(1) ?? [])
+  const isStray = ([name, value]: ReadonlyArray<string>): boolean =>
+    value === undefined || (value.includes("@") && name !== "user" && name !== "password")
+  if (pairs.some(isStray)) return undefined
+  const decoded = Result.try(() =>
+    [...Object.entries(parts), ...pairs].flatMap(([name, value]) =>
+      value ? [[name!, decodeURIComponent(value)] as const] : []
+    )
+  )
+  return Result.isSuccess(decoded) ? new Map(decoded.success) : undefined
+}
+
+const inSchema = {
+  accepts: /^public$/,
+  advice: "remove it, and set the role's search_path instead"
+}
+
+/**
+ * The parameters that can demand more than Sealog does, with the values that it meets. Any other parameter is
+ * a hint for some other client or for a pooler, and is ignored.
+ */
+const demands: Readonly<Record<string, { readonly accepts?: RegExp; readonly advice?: string }>> = {
+  channel_binding: {
+    accepts: /^(disable|prefer)$/,
+    advice: "remove it, and authenticate the server with sslmode=verify-full"
+  },
+  gssencmode: { accepts: /^(disable|prefer)$/ },
+  target_session_attrs: { accepts: /^(any|primary|read-write)$/ },
+  replication: { accepts: /^(0|false|no|off)$/ },
+  require_auth: {},
+  requirepeer: {},
+  requiressl: { accepts: /^0$/, advice: "use sslmode instead" },
+  ssl: { accepts: /^(1|true)$/, advice: "use sslmode instead" },
+  sslaccept: { accepts: /^accept_invalid_certs$/, advice: "use sslmode=verify-full instead" },
+  sslcertmode: { accepts: /^allow$/ },
+  sslcrl: {},
+  sslcrldir: {},
+  sslidentity: { advice: "use sslcert and sslkey instead" },
+  sslpassword: { advice: "remove it, and pass a key without a passphrase" },
+  ssl_max_protocol_version: { accepts: /^TLSv1\.3$/ },
+  ssl_min_protocol_version: { accepts: /^TLSv1(\.[123])?$/ },
+  hostaddr: { advice: "pass that address as the host" },
+  passfile: { advice: "use --database-password-file instead" },
+  service: { advice: "put the service's settings into the URL" },
+  currentSchema: inSchema,
+  schema: inSchema,
+  search_path: inSchema
+}
+
+const modes = ["disable", "allow", "prefer", "require", "verify-ca", "verify-full"]
+
+function waysOf(host: string, parameters: Parameters): Result.Result<DatabaseUrl["ways"], string> {
+  const rootCertificate = parameters.get("sslrootcert")
+  const isSystem = rootCertificate === "system"
+  const isTlsMeant = ["ssl", "sslrootcert", "sslcert"].some((name) => parameters.has(name))
+  const isPlain = Endpoint.isLoopback({ host, port: 0 }) && !isTlsMeant
+  const mode = parameters.get("sslmode") ?? (isPlain ? "disable" : "verify-full")
+  if (!modes.includes(mode)) return Result.fail(`\`sslmode\` must be one of ${modes.join(", ")}`)
+  if (isSystem && mode !== "verify-full") {
+    return Result.fail("`sslrootcert=system` needs sslmode=verify-full")
+  }
+  if (mode === "disable" || host.startsWith("/")) return Result.succeed([undefined])
+  const authorityFile = isSystem ? undefined : rootCertificate
+  // Anyone can get a certificate from a public authority, so that alone proves nothing.
+  const verifiesName = mode === "verify-full" || (mode === "verify-ca" && !authorityFile)
+  const tls: Tls = {
+    verifies: verifiesName ? "name" : authorityFile ? "authority" : "nothing",
+    authorityFile,
+    certificateFile: parameters.get("sslcert"),
+    keyFile: parameters.get("sslkey"),
+    minVersion: parameters.get("ssl_min_protocol_version") === "TLSv1.3" ? "TLSv1.3" : undefined
+  }
+  if (mode === "allow") return Result.succeed([undefined, tls])
+  return Result.succeed(mode === "prefer" ? [tls, undefined] : [tls])
+}

@@ -1,0 +1,49 @@
+/** The flags that name a log in PostgreSQL, for `sealog serve` and `sealog log move`. */
+import * as Flag from "effect/cli/Flag"
+import * as Effect from "effect/Effect"
+import * as Option from "effect/Option"
+import * as Limits from "../../domain/Limits.ts"
+import * as Flags from "./Flags.ts"
+import { CommandProcess } from "./Process.ts"
+
+export interface DatabaseFlags {
+  readonly database: string
+  readonly databaseLog: string | undefined
+  readonly databasePasswordFile: string | undefined
+}
+
+const defaultLog = "sealog"
+
+export const logOf = ({ databaseLog }: DatabaseFlags): string => databaseLog ?? defaultLog
+
+export const database: Flag.Flag<string> = Flags.textFlag("database").pipe(
+  Flag.withMetavar("URL"),
+  Flag.withDescription("PostgreSQL database that holds the log")
+)
+
+export const others: {
+  readonly databaseLog: Flag.Flag<string | undefined>
+  readonly databasePasswordFile: Flag.Flag<string | undefined>
+} = {
+  databaseLog: Flags.textFlag("database-log").pipe(
+    Flag.withMetavar("NAME"),
+    Flag.filter(
+      (text) => text !== "" && text.length <= Limits.sharedLogNameMax,
+      () => `Expected 1 to ${Limits.sharedLogNameMax} characters`
+    ),
+    Flag.withDescription(`Name of the log in the database. Default: ${defaultLog}`),
+    Flag.optional,
+    Flag.map(Option.getOrUndefined)
+  ),
+  databasePasswordFile: Flags.textFlag("database-password-file").pipe(
+    Flag.withMetavar("FILE"),
+    Flag.withDescription("File with the database's password; it is read for each new connection"),
+    Flag.optional,
+    Flag.map(Option.getOrUndefined)
+  )
+}
+
+/** Removes the URL from the environment, so that a child such as `--kek-command` gets no password. */
+export const withholdUrl: Effect.Effect<void> = Effect.map(CommandProcess, ({ env }) => {
+  delete env[Flags.variableOf("database")]
+})

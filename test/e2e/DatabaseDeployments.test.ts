@@ -1,0 +1,74 @@
+/** An instance that could not serve the log exits, and the running service does not notice. */
+import { copyFileSync } from "node:fs"
+import { describe, expect } from "@effect/vitest"
+import * as Effect from "effect/Effect"
+import { fresh, type Instance, it } from "../support/DatabaseService.ts"
+import * as Process from "../support/ProcessSealog.ts"
+
+/** Waits for the exit, and checks that `/healthz` never passed. */
+const refusalOf = Effect.fnUntraced(function* (instance: Instance) {
+  while (instance.ended() === undefined) {
+    expect((yield* instance.page("healthz")).status).not.toBe(200)
+    yield* Effect.sleep(20)
+  }
+  const { code, stderr } = yield* instance.end
+  expect(code).toBe(1)
+  return stderr
+})
+
+describe("a new instance of a service on PostgreSQL", () => {
+  it("exits without harm if its KEK is wrong or missing, or its release is too old", function* () {
+    const { holder, kek, otherKek, start, succeed, term } = yield* fresh
+    yield* holder(0, kek)
+    const before = yield* term
+    expect(yield* refusalOf(yield* start(1, otherKek))).toContain("KEK does not open it")
+    expect(yield* refusalOf(yield* start(1, []))).toContain("has no KEK")
+    const old = yield* start(1, kek, { SEALOG_TEST_LEVEL: "11" })
+    expect(yield* refusalOf(old)).toContain("has level 12")
+    const member = yield* start(1, [...kek, "--peer-listen", "127.0.0.1:1"])
+    expect(yield* refusalOf(member)).toContain("--peer-listen does not go with --database")
+    yield* succeed("kv", "put", "a", "1")
+    expect(yield* term).toBe(before)
+  })
+
+  it("exits as a standby once the log is encrypted with another KEK, or its KEK is removed", function* () {
+    const { holder, kek, otherKek, path, standby, succeed, term } = yield* fresh
+    copyFileSync(path("kek"), path("own"))
+    const first = yield* holder(0, ["--kek-file", path("own"), "--begin-in-plaintext"])
+    const before = yield* term
+    const without = yield* standby(1, [])
+    copyFileSync(path("other"), path("late"))
+    const late = yield* standby(2, ["--kek-file", path("late")])
+    // Without slots, a holder would wrap its snapshots for the KEK that it started with.
+    copyFileSync(path("kek"), path("late"))
+    yield* succeed("encryption", "enable", "--yes")
+    expect((yield* without.end).stderr).toContain("has no KEK")
+    expect((yield* late.end).stderr).toContain("KEK does not open it")
+
+    const outdated = yield* standby(1, kek)
+    yield* succeed("kv", "put", "a", "1")
+    yield* succeed("encryption", "slot", "add", "new", ...otherKek)
+    const renewed = yield* standby(2, otherKek)
+    copyFileSync(path("other"), path("own"))
+    const removal = yield* succeed("encryption", "rotate-kek", "new", ...otherKek)
+    expect(removal.trim().split("\n").at(-1)).toMatch(/write-ahead log.*stopped processes/)
+    expect((yield* outdated.end).stderr).toContain("KEK does not open it")
+    expect(yield* term).toBe(before)
+    yield* Process.stop(first, "SIGTERM")
+    yield* renewed.serves
+    expect(yield* succeed("kv", "get", "a")).toBe("1\n")
+  })
+
+  it("warns of rows that went back to plaintext, and gets nothing from a client with an access file", function* () {
+    const { holder, holds, kek, moment, path, sealog, succeed } = yield* fresh
+    const first = yield* holder(0, [...kek, "--begin-in-plaintext"])
+    const restore = yield* moment
+    yield* succeed("encryption", "enable", "--yes")
+    yield* succeed("access", "add", "admin", "--role", "admin", "--out", path("admin"))
+    yield* Process.stop(first, "SIGTERM")
+    yield* restore
+    yield* (yield* holder(0, kek)).said(/has a KEK, but the log in the database is not encrypted/)
+    expect((yield* sealog("kv", "put", "canary", "1", "--access", path("admin"))).code).toBe(1)
+    expect(yield* holds("canary")).toBe(false)
+  })
+})

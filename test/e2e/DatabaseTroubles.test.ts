@@ -1,0 +1,97 @@
+/** A service outlasts the troubles of its database, but never accepts a loss of writes in silence. */
+import { cpSync, rmSync } from "node:fs"
+import { describe, expect } from "@effect/vitest"
+import * as Effect from "effect/Effect"
+import * as Postgres from "../../scripts/processes/Postgres.ts"
+import { fresh, type Instance, it, on } from "../support/DatabaseService.ts"
+import * as Process from "../support/ProcessSealog.ts"
+
+const expectLoss = Effect.fnUntraced(function* (instance: Instance) {
+  const { code, stderr } = yield* instance.end
+  expect(stderr).toMatch(
+    /has lost acknowledged writes.*Stop every instance.*\(SharedLogRolledBack\)\n$/
+  )
+  expect(code).toBe(70)
+})
+
+describe("a service on PostgreSQL", () => {
+  it("is not ready while commits hang, even when idle, and goes on after a restart without a takeover", function* () {
+    const { holder, kek, sealog, server, standby, succeed, term } = yield* fresh
+    const first = yield* holder(0, kek)
+    const second = yield* standby(1, kek)
+    const before = yield* term
+    const waitFor = (names: string) =>
+      server.query(
+        `ALTER SYSTEM SET synchronous_standby_names = '${names}'`,
+        "SELECT pg_reload_conf()"
+      )
+    yield* waitFor("absent")
+    // A standby would take over by now if the beats hung too.
+    yield* first.shows(/the database has not confirmed a commit for 1[2-9] s/)
+    expect((yield* first.page("healthz")).status).toBe(200)
+    expect((yield* first.page("metrics")).text).toMatch(/^sealog_database_wait_seconds \d\d/m)
+    expect((yield* sealog("status", "--check")).stderr).toContain("(DatabaseStalled)")
+    yield* waitFor("")
+    yield* first.serves
+    yield* server.crash
+    yield* succeed("kv", "put", "a", "1")
+    yield* second.waits
+    expect(yield* term).toBe(before)
+  })
+
+  it("goes on with every write after the promotion of a synchronous standby", function* () {
+    const { primary, promote, standby } = yield* Postgres.startPair("synchronous")
+    const address = yield* Postgres.address(primary)
+    const { holder, kek, succeed } = yield* on(standby, address.url)
+    const instance = yield* holder(0, kek)
+    yield* succeed("kv", "put", "a", "1")
+    yield* primary.kill
+    yield* promote
+    address.leadTo(standby)
+    yield* instance.serves
+    expect(yield* succeed("kv", "put", "b", "2")).toBe("revision 2\n")
+    expect(yield* succeed("kv", "get", "a")).toBe("1\n")
+  })
+
+  it("stops after a loss that only the holder saw, and keeps the cache that has the lost write", function* () {
+    const { holder, kek, moment, path, standby, start, succeed, url } = yield* fresh
+    const cached = [...kek, "--data-dir", path("a")]
+    const first = yield* holder(0, cached)
+    const second = yield* standby(1, kek)
+    yield* succeed("kv", "put", "early", "1")
+    second.kill("SIGSTOP")
+    const restore = yield* moment
+    yield* succeed("kv", "put", "late", "2")
+    yield* restore
+    yield* expectLoss(first)
+    second.kill("SIGCONT")
+    yield* expectLoss(second)
+
+    // The cache survives a start on a free seat, and a start beside a holder that has accepted the loss.
+    yield* expectLoss(yield* start(0, cached))
+    const accepting = yield* holder(1, kek)
+    for (const key of ["x", "y", "z"]) yield* succeed("kv", "put", key, "3")
+    yield* expectLoss(yield* start(0, cached))
+    yield* Process.stop(accepting, "SIGTERM")
+
+    cpSync(path("a/database-cache"), path("copy"), { recursive: true })
+    rmSync(path("copy/log"), { recursive: true })
+    const into = ["--into", path("saved"), "--skip-damaged", "--keep-access"]
+    yield* Process.succeed("recover", "--data-dir", path("copy"), ...into, ...kek)
+    const log = ["--database-log", "saved", ...kek]
+    yield* Process.succeed("log", "move", "--data-dir", path("saved"), "--database", url, ...log)
+    yield* holder(0, log)
+    expect(yield* succeed("kv", "get", "late")).toBe("2\n")
+  })
+
+  it("stops a standby that saw an entry which is lost together with its holder", function* () {
+    const { holder, kek, moment, standby, succeed } = yield* fresh
+    const first = yield* holder(0, kek)
+    const restore = yield* moment
+    yield* succeed("kv", "put", "late", "1")
+    const second = yield* standby(1, kek)
+    yield* Process.stop(first, "SIGKILL")
+    yield* restore
+    yield* expectLoss(second)
+  })
+})
