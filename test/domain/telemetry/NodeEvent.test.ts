@@ -174,7 +174,8 @@ describe("an event in a node's diagnostic output", () => {
       "PeerAway",
       "PeerRefused",
       "InvitedNotAdded",
-      "IntroductionRefused"
+      "IntroductionRefused",
+      "SeatLost"
     ])
     const unknown = { _tag: "CutoverEnded", end: "TermLeft", barrierClosedMillis: 1 } as const
     expect(lineOf(unknown).severity).toBe("Warn")
@@ -205,7 +206,9 @@ describe("an event in a node's diagnostic output", () => {
       "KekReadableByGroup",
       "PeerReached",
       "RestartRiskEnded",
-      "SpaceAboveMark"
+      "SeatTaken",
+      "SpaceAboveMark",
+      "StandingBy"
     ])
   })
 })

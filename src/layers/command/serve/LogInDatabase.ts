@@ -166,11 +166,11 @@ function refuseMemberFlags(options: Options): Effect.Effect<void, DatabaseRefuse
 const openCache = Effect.fnUntraced(function* (
   directory: string
 ): Effect.fn.Return<Position.Position, Error, Scope.Scope> {
+  yield* Layer.build(DataDirectoryLock.layer({ directory }))
   if (hasData(directory)) {
     const message = `${directory} has a log of its own. Move that log with \`sealog log move\`, if you have not yet. With --database, use an empty directory, or none`
     return yield* new DatabaseRefused({ message })
   }
-  yield* Layer.build(DataDirectoryLock.layer({ directory }))
   yield* DatabaseCache.prepare(directory)
   const cache = DatabaseCache.pathIn(directory)
   if (!hasData(cache)) return newHead.last
