@@ -4,6 +4,7 @@ import * as Effect from "effect/Effect"
 import * as Endpoint from "../../src/domain/Endpoint.ts"
 import * as RpcClientSocket from "../../src/layers/client/RpcClientSocket.ts"
 import * as CallersProcess from "./CallersProcess.ts"
+import * as FullHistory from "./FullHistory.ts"
 import * as SealogCluster from "./SealogCluster.ts"
 import { counterIn, type Side } from "./Side.ts"
 
@@ -32,13 +33,21 @@ export const startNodes = Effect.fnUntraced(function* (
   }
 })
 
-/** `program` is the `main.js` of another build for the nodes. The callers always run this checkout. */
+interface Options {
+  /** The `main.js` of another build for the nodes. The callers always run this checkout. */
+  readonly program?: string
+  /** The size of a history, which is filled first. By default, the cluster has no history. */
+  readonly historyMebibytes?: number
+}
+
 export const make = Effect.fnUntraced(function* (
   name: string,
   stage: SealogCluster.Stage,
-  program?: string
+  { historyMebibytes, program }: Options = {}
 ) {
   const { endpoints, ...nodes } = yield* startNodes(stage, program)
+  if (historyMebibytes !== undefined)
+    yield* FullHistory.fill(Endpoint.parse(endpoints[0]!)!, historyMebibytes)
   const callers = yield* CallersProcess.start(
     join(import.meta.dirname, "SealogCallers.ts"),
     endpoints
