@@ -279,12 +279,19 @@ export type {
 } from "./domain/members/Administration.ts"
 export type { NewcomerUnknown as InferredNewcomerUnknown } from "./domain/members/Errors.ts"
 export type { MemberResult as InferredCompactMemberResult } from "./layers/operations/Compact.ts"
+export type { Step as InferredProcedureStep } from "./layers/operations/Procedure.ts"
+export type { Progress as InferredPurgeProgress } from "./layers/operations/Purge.ts"
+export type { Progress as InferredRewriteProgress } from "./layers/operations/RewriteWait.ts"
 export type {
   Event as InferredScrubEvent,
   MemberResult as InferredScrubMemberResult,
   Result as InferredScrubResult
 } from "./layers/operations/RollingScrub.ts"
 export type { OverQuota as InferredOverQuota } from "./layers/operations/RoomCheck.ts"
+export type {
+  Resumed as InferredScrubResumed,
+  Waiting as InferredScrubWaiting
+} from "./layers/operations/ScrubWait.ts"
 export type { Entry as InferredKvEntry } from "./layers/program/Kv.ts"
 export type {
   CapabilityRefusal as InferredCapabilityRefusal,
@@ -296,6 +303,7 @@ export type { Failure as InferredOperationFailure } from "./services/client/Clus
 export type { SlotFailure as InferredSlotFailure } from "./services/encryption/EncryptionAdmin.ts"
 export type { LockFailure as InferredLockFailure } from "./services/locks/Locks.ts"
 export type {
+  AbandonedWrites as InferredAbandonedWrites,
   KvReadFailure as InferredKvReadFailure,
   KvWriteFailure as InferredKvWriteFailure,
   Together as InferredKvTogether

@@ -1,7 +1,8 @@
 /**
  * Projects that export all that a program can get from each public value: the results of calls and of the
  * methods of services, their errors and requirements, and their fields. The compiler must be able to name
- * each of these types. If it cannot, export the type from the entry point, as `InferredX`.
+ * each of these types, and each member of a union, to which a filter can narrow it. If it cannot, export
+ * the type from the entry point, as `InferredX`.
  */
 import { mkdirSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
@@ -31,7 +32,7 @@ const walk = `
 import type { Duration, Effect, Layer, Option, Redacted, Result, Schema, Stream } from "effect"
 type Leaf = string | number | boolean | bigint | Uint8Array | AbortSignal | Error | Schema.Top | Duration.Duration | Redacted.Redacted<unknown>
 type Parts<T, Depth extends Array<0>> = unknown extends T ? never : Depth["length"] extends 12 ? never
-  : ([T] extends [Function] ? never : [T]) | Inside<T, [...Depth, 0]>
+  : ([T] extends [Function] ? never : Each<T>) | Inside<T, [...Depth, 0]>
 type Each<T> = [T] | (T extends unknown ? [T] : never)
 type Inside<T, Depth extends Array<0>> =
   T extends Leaf ? never

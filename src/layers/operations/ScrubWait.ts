@@ -30,7 +30,11 @@ export type Waiting = {
 }
 
 /** A wait has ended, and the member is copying its state. */
-export type Resumed = { readonly _tag: "ScrubResumed"; readonly nodeName: NodeName }
+export type Resumed = {
+  readonly _tag: "ScrubResumed"
+  /** The member that is being scrubbed. */
+  readonly nodeName: NodeName
+}
 
 /** Reports that a scrub has begun to wait, or continues. */
 export type Event = Waiting | Resumed
