@@ -27,3 +27,12 @@ it.effect("no member reads its whole status while a follower serves or awaits re
     expect(reads.map(({ mock }) => mock.calls.length)).toEqual([0, 0, 0])
   })
 )
+
+it.effect("2,000 puts at once through a follower are each applied once", () =>
+  Effect.gen(function* () {
+    const { at, followers } = yield* elected()
+    const burst = Effect.replicateEffect(Kv.put("a", "1"), 2_000, { concurrency: "unbounded" })
+    const revisions = (yield* inTime(at(followers[0], burst))).map(({ revision }) => revision)
+    expect([new Set(revisions).size, Math.max(...revisions)]).toEqual([2_000, 2_000])
+  })
+)
