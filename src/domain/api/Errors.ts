@@ -15,12 +15,16 @@ import * as ReadableError from "../ReadableError.ts"
  */
 export const otherFingerprint = "it does not have the fingerprint in this access file"
 
+/** The `cause` of a transport failure when the program has closed its client. */
+export const closedClient = "this client was closed"
+
 /** The connection failed, or the node does not respond. The client has not sent any write. */
 export class EndpointUnreachable extends ReadableError.WithSchema<EndpointUnreachable>()(
   "EndpointUnreachable",
   { endpoint: Schema.String, cause: Schema.String }
 ) {
   override get message() {
+    if (this.cause === closedClient) return `${closedClient}; open a new client for further calls`
     if (this.cause === otherFingerprint) {
       return `the cluster at ${this.endpoint} does not have the fingerprint in this access file. If the cluster key was renewed, copy the new fingerprint from \`sealog access list\` into the file. If the key was not renewed, the file belongs to another cluster`
     }

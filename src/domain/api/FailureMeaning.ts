@@ -10,7 +10,7 @@ import type * as Rpc from "effect/rpc/Rpc"
 import type * as RpcGroup from "effect/rpc/RpcGroup"
 import { LeaderNotReady } from "../engine/Errors.ts"
 import type { Compacted } from "../watch/Errors.ts"
-import type * as ApiErrors from "./Errors.ts"
+import * as ApiErrors from "./Errors.ts"
 import type { SealogApi } from "./SealogApi.ts"
 
 /** The failures that a node returns, and those that a client detects itself. */
@@ -158,6 +158,13 @@ export const isOfExpiry = (failure: unknown): boolean =>
 /** Whether the node refuses the call until an operator corrects the clocks. */
 export const needsClocks = (failure: unknown): boolean =>
   failure instanceof LeaderNotReady && failure.clocks !== undefined
+
+/**
+ * Whether the program has closed the client, so that no retry through that client can succeed. The errors
+ * that a client's services make of a transport failure quote its cause.
+ */
+export const isOfClosedClient = (failure: unknown): boolean =>
+  failure instanceof Error && failure.message.includes(ApiErrors.closedClient)
 
 /** Returns true if the failure is temporary, so that a retry may succeed. */
 export const isTemporary = (failure: { readonly _tag: string }): boolean =>

@@ -1,8 +1,10 @@
 /**
  * Reports the current leader, based on the engine's status and on the members in the applied state.
  *
- * Proof: `test/layers/node/MemberMemory.test.ts`.
+ * Proof: `test/layers/node/MemberMemory.test.ts`, `test/layers/node/ClosedLayers.test.ts`.
  */
+import type * as Cause from "effect/Cause"
+import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Queue from "effect/Queue"
@@ -17,6 +19,9 @@ const isSame = (one: Leader, other: Leader): boolean =>
 const make = Effect.gen(function* () {
   const applied = yield* AppliedState
   const engine = yield* RaftEngine
+  const closed = yield* Effect.acquireRelease(Deferred.make<void>(), (closed) =>
+    Deferred.succeed(closed, undefined)
+  )
   const current = (): Leader => {
     const { leader, term } = engine.status()
     const nodeName = leader && applied.members.byId.get(leader)?.nodeName
@@ -27,14 +32,17 @@ const make = Effect.gen(function* () {
    * number of changes, because the stream always reads the latest leader.
    */
   const subscribe = Effect.gen(function* () {
-    const signals = yield* Queue.sliding<void>(1)
+    const signals = yield* Queue.sliding<void, Cause.Done>(1)
     const signal = () => void Queue.offerUnsafe(signals, undefined)
     const unsubscribe = engine.watchLeadership(signal)
     yield* Effect.addFinalizer(() => Effect.sync(unsubscribe))
     // Also signal when the engine stops, because this node is then no longer the leader.
     yield* Effect.forkScoped(Effect.onExit(engine.stopped, () => Effect.sync(signal)))
+    yield* Effect.forkScoped(Effect.andThen(Deferred.await(closed), Queue.end(signals)))
     signal()
-    return Stream.map(Stream.fromQueue(signals), current)
+    // This layer closes before the engine, which may still lead then.
+    const last = Stream.sync((): Leader => ({ ...current(), nodeName: undefined, isHere: false }))
+    return Stream.concat(Stream.map(Stream.fromQueue(signals), current), last)
   })
   return Leadership.of({
     current,

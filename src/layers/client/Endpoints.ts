@@ -5,7 +5,7 @@
  * Before it sends a request, the client checks that the node responds. If the response to a write is lost,
  * the write is not sent again, and its caller learns that the outcome is unknown. If the response to a read
  * is lost, the read is sent again, provided that the client has several endpoints. This module never retries
- * a request for a client with a single endpoint.
+ * a request for a client with a single endpoint. Closing the scope fails every call that still waits.
  * Proof: `test/layers/client/Endpoints.test.ts`.
  */
 import * as Deferred from "effect/Deferred"
@@ -15,7 +15,12 @@ import type { RpcClientError } from "effect/rpc/RpcClientError"
 import * as Scope from "effect/Scope"
 import * as Semaphore from "effect/Semaphore"
 import type { Credentials } from "../../domain/access/AccessFile.ts"
-import { EndpointUnreachable, otherFingerprint } from "../../domain/api/Errors.ts"
+import {
+  ConnectionLost,
+  closedClient,
+  EndpointUnreachable,
+  otherFingerprint
+} from "../../domain/api/Errors.ts"
 import * as FailureMeaning from "../../domain/api/FailureMeaning.ts"
 import type * as Operations from "../../domain/api/Operations.ts"
 import * as Target from "../../domain/api/Target.ts"
@@ -71,10 +76,11 @@ const patienceMillis = 500
 /** The interval between pings, if the client has several endpoints and can switch to another node. */
 export const pingMillis = 1_000
 
-export const clientClosed: EndpointUnreachable = new EndpointUnreachable({
-  endpoint: "the cluster",
-  cause: "this client was closed"
-})
+const closing = { endpoint: "the cluster", cause: closedClient }
+/** The failure of a call that a closed client has not sent. */
+export const clientClosed: EndpointUnreachable = new EndpointUnreachable(closing)
+/** The failure of a call that was sent before the client closed. */
+export const closedUnanswered: ConnectionLost = new ConnectionLost(closing)
 
 /** A connection that is open or still being opened. Closing its scope closes the connection. */
 interface ConnectionSlot {
@@ -118,6 +124,10 @@ const makeConnections = Effect.fnUntraced(function* (
   { credentials, open: openConnection = Connection.open }: Options
 ) {
   const clientScope = yield* Effect.scope
+  const closed = yield* Effect.acquireRelease(
+    Deferred.make<never, EndpointUnreachable>(),
+    (closed) => Deferred.fail(closed, clientClosed)
+  )
   const oneAtATime = yield* Semaphore.make(1)
   const slots = new Map<number, ConnectionSlot>()
   const options = endpoints.length === 1 ? {} : { pingMillis }
@@ -197,7 +207,8 @@ const makeConnections = Effect.fnUntraced(function* (
     connected: Effect.suspend(() => {
       const connection = answering()
       return connection === undefined
-        ? oneAtATime.withPermits(1)(connected)
+        ? // An attempt to connect never ends once its scope has closed.
+          Effect.raceFirst(Deferred.await(closed), oneAtATime.withPermits(1)(connected))
         : Effect.succeed(connection)
     }),
     /** Moves on to the next endpoint. The old connection stays open for the calls that still use it. */
@@ -269,12 +280,16 @@ export const make = Effect.fnUntraced(function* (
     })
   )
 
+  const scope = yield* Effect.scope
+  /** A connection does not know who has ended it. */
+  const withTrueCause = <E>(failure: E): E | ConnectionLost =>
+    failure instanceof ConnectionLost && scope.state._tag === "Closed" ? closedUnanswered : failure
   const once = <A, E, R>(
     repeat: Repeat,
     call: (rpc: Connection.Rpc) => Effect.Effect<A, E | RpcClientError, R>
   ) =>
     Effect.flatMap(connected, (connection) => {
-      const answer = connection.ask(call)
+      const answer = Effect.mapError(connection.ask(call), withTrueCause)
       if (endpoints.length === 1) return answer
       // If the node goes silent, stop waiting, so that the request can be retried on another node. The
       // exception is a write that is unsafe to repeat. Only this node's answer can reveal the outcome of that

@@ -19,9 +19,13 @@ const clockAttemptsMax = 5
 export const pauseAfter = (attemptCount: number): number =>
   Backoff.millis(attemptCount - 1, pauseMillis)
 
-/** Wrong clocks do not pass in time, so a call is only repeated often enough to try the other members. */
+/**
+ * A closed client sends nothing. Wrong clocks do not pass in time, so a call is only repeated often enough to
+ * try the other members.
+ */
 export const isFutile = (failure: unknown, attemptCount: number): boolean =>
-  attemptCount >= clockAttemptsMax && FailureMeaning.needsClocks(failure)
+  FailureMeaning.isOfClosedClient(failure) ||
+  (attemptCount >= clockAttemptsMax && FailureMeaning.needsClocks(failure))
 
 /**
  * Returns a retry schedule that ends `deadlineMillis` from now. Requests that use the same schedule share

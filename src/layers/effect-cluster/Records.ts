@@ -119,6 +119,7 @@ export const repeated = <A, E extends { readonly _tag: string }>(
     return Effect.retry(effect, {
       while: (failure) =>
         FailureMeaning.isTemporary(failure) &&
+        !FailureMeaning.isOfClosedClient(failure) &&
         (FailureMeaning.isOutcomeUnknown(failure) || nowMillis() < deadline),
       schedule: Schedule.spaced(100),
       times: attemptsMax

@@ -253,15 +253,19 @@ const outageTags: ReadonlySet<string> = new Set<FailureMeaning.Tag>([
   "TooManySessions"
 ])
 
-/** Retries during an outage, for as long as the consumer waits. Effect's SQL and Redis stores do the same. */
-const makeOutlastOutage = Effect.map(FailureLog.make, (logFailures) =>
+/**
+ * Retries during an outage, for as long as the consumer waits. Effect's SQL and Redis stores do the same. A
+ * closed layer or client is not an outage.
+ */
+const makeOutlastOutage = Effect.zipWith(FailureLog.make, Effect.scope, (logFailures, scope) =>
   Effect.fnUntraced(function* <E extends { readonly _tag: string }>(step: Effect.Effect<void, E>) {
     for (let retries = 0; ; retries++) {
       const result = yield* Effect.result(step)
       if (result._tag === "Success") return
       const { failure } = result
       const isOutage = FailureMeaning.isTemporary(failure) || outageTags.has(failure._tag)
-      if (!isOutage) return yield* Effect.fail(failure)
+      const isClosed = scope.state._tag === "Closed" || FailureMeaning.isOfClosedClient(failure)
+      if (!isOutage || isClosed) return yield* Effect.fail(failure)
       yield* Effect.ignore(logFailures("take a queue item yet", Effect.fail(failure)))
       yield* Effect.sleep(
         Backoff.millis(retries, outagePauses) * (yield* Random.nextBetween(0.5, 1))

@@ -14,6 +14,7 @@ import type * as CutoverTimings from "../../domain/cutover/CutoverTimings.ts"
 import * as Command from "../../domain/encryption/Command.ts"
 import * as SidecarState from "../../domain/encryption/SidecarState.ts"
 import * as WriterRegistry from "../../domain/encryption/WriterRegistry.ts"
+import { NotLeader } from "../../domain/engine/Errors.ts"
 import type { KeyId, MemberId, Term } from "../../domain/Ids.ts"
 import { invariant } from "../../domain/Invariant.ts"
 import * as Level from "../../domain/level/Level.ts"
@@ -52,6 +53,7 @@ const make = Effect.gen(function* () {
   const coordinator = yield* Coordinator
   const gate = yield* CapabilityGate
   const sealing = Option.getOrUndefined(yield* Effect.serviceOption(NodeIdentity))?.sealing
+  const scope = yield* Effect.scope
   const status = yield* makeStatus(sealing)
   const bootstrap = yield* makeBootstrap
   const leading = yield* LeadingTerm.make
@@ -98,7 +100,11 @@ const make = Effect.gen(function* () {
       )
     ).pipe(keyWait.after),
     status,
-    readStatus: Effect.sync(status)
+    readStatus: Effect.suspend(() =>
+      scope.state._tag === "Closed"
+        ? Effect.fail(new NotLeader({ leader: undefined, detail: "the node was closed" }))
+        : Effect.sync(status)
+    )
   })
 })
 
@@ -138,7 +144,13 @@ const makeStatus = Effect.fnUntraced(function* (sealing: KeySealing | undefined)
   const slots = yield* makeSlots(sealing)
   const isKeyChangePending = yield* makeIsKeyChangePending(sealing)
   const clusterKey = yield* ClusterKey
+  const scope = yield* Effect.scope
   const { incarnation, memberId, nodeName } = opening
+  /** The fields that read the stores are omitted once the node has closed. */
+  const stored = () =>
+    scope.state._tag === "Closed"
+      ? {}
+      : { rewrite: resealing.status(), isKeyChangePending: isKeyChangePending() || undefined }
   const fingerprint = () => {
     const key = clusterKey.current()
     return key && NodeKey.pinOf(key)
@@ -178,10 +190,9 @@ const makeStatus = Effect.fnUntraced(function* (sealing: KeySealing | undefined)
         localEpoch: opening.currentEpoch(active.raft),
         registeredEpoch: row?.lastEpoch,
         lastCutover: lastCutoverOf(cutover.timings()),
-        rewrite: resealing.status(),
+        ...stored(),
         kek: slots.status(),
-        fingerprint: fingerprint(),
-        isKeyChangePending: isKeyChangePending() || undefined
+        fingerprint: fingerprint()
       })
     }
   }

@@ -11,6 +11,7 @@
  * Proof: `test/contracts/MemberConnection.ts`, `test/layers/front/Forwarding.test.ts`,
  * `test/layers/front/ForwardingAddressee.test.ts`.
  */
+import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Option from "effect/Option"
@@ -141,7 +142,16 @@ const makeConnections = Effect.fnUntraced(function* (
         return Effect.fail(
           new EndpointUnreachable({ endpoint, cause: "too many connections are open" })
         )
-      })
+      }),
+      // A closed map interrupts its callers.
+      Effect.catchCauseIf(Cause.hasInterruptsOnly, () =>
+        Effect.fail(
+          new EndpointUnreachable({
+            endpoint: `member ${member}`,
+            cause: "this node is shutting down"
+          })
+        )
+      )
     )
   /**
    * Whether the connection can be reused: it is still open, and neither the address nor the authentication

@@ -6,6 +6,7 @@
  * Proof: `test/layers/operations/NodeProcedures.test.ts`.
  */
 import * as Context from "effect/Context"
+import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Layer from "effect/Layer"
@@ -33,7 +34,7 @@ export class OwnNode extends Context.Service<
     readonly caughtUp: Replica["Service"]["caughtUp"]
     /** Returns once the node's state meets the condition. The caller must bound the wait. */
     readonly until?: (isMet: JobCondition) => Effect.Effect<void>
-    /** Fails when the node halts, for example because another process has opened its log. */
+    /** Fails when the node closes or halts, for example because another process has opened its log. */
     readonly halted?: Effect.Effect<never, NodeStopped>
   }
 >()("sealog/OwnNode") {}
@@ -52,10 +53,16 @@ export const layer: Layer.Layer<OwnNode, never, AppliedState | Handlers.Services
         report: (event) => (event._tag === "Administered" ? undefined : telemetry.report(event))
       })
       const { caughtUp, stopped } = yield* Replica
-      const halted = Effect.catch(stopped, ({ message }) => new NodeStopped({ reason: message }))
+      const closed = Effect.failSync(() => new NodeStopped({ reason: "it was closed" }))
+      const isClosed = yield* Effect.acquireRelease(Deferred.make<void>(), (isClosed) =>
+        Deferred.succeed(isClosed, undefined)
+      )
+      const halted = Effect.raceFirst(
+        Effect.catch(stopped, ({ message }) => new NodeStopped({ reason: message })),
+        Effect.andThen(Deferred.await(isClosed), closed)
+      )
       const connect = Effect.gen(function* () {
-        if (nodeScope.state._tag === "Closed")
-          return yield* new NodeStopped({ reason: "it was closed" })
+        if (nodeScope.state._tag === "Closed") return yield* closed
         const scope = yield* Effect.acquireRelease(Scope.fork(nodeScope), (scope) =>
           Scope.close(scope, Exit.void)
         )

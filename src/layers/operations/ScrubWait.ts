@@ -87,7 +87,9 @@ export const run = Effect.fnUntraced(function* <A, E extends { readonly _tag: st
   for (;;) {
     const result = yield* Effect.result(untilKnown(client, watched))
     if (Result.isSuccess(result)) return result.success
-    const wait = waitOf(result.failure)
+    const wait = FailureMeaning.isOfClosedClient(result.failure)
+      ? undefined
+      : waitOf(result.failure)
     if (wait === undefined || (wait.waitsFor === "answer" && !awaitsAnswer)) {
       return yield* Effect.fail(result.failure)
     }

@@ -3,7 +3,7 @@
  * waking all watchers together would block the thread.
  *
  * No wake-up is dropped when the scope closes, because the watchers must learn of the close.
- * Proof: `test/layers/requests/Watch.test.ts`.
+ * Proof: `test/layers/requests/Watch.test.ts`, `test/layers/node/ClosedLayers.test.ts`.
  */
 import * as Effect from "effect/Effect"
 import * as Latch from "effect/Latch"

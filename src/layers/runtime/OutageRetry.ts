@@ -2,7 +2,7 @@
  * Keeps retrying a call during an outage, until the call is answered. The retries are logged.
  *
  * If the node is embedded in this program and has stopped, the call is not retried: that node will not come
- * back.
+ * back. Neither will a client that the program has closed.
  * Proof: `test/layers/runtime/OutageRetry.test.ts`, `test/e2e/Outage.test.ts`.
  */
 import * as Context from "effect/Context"
@@ -28,7 +28,9 @@ const betweenReportsMillis = 60_000
 
 /** Whether a retry can help. `NodeStopped` is temporary for a remote node, but final for an embedded node. */
 const isOutage = (failure: Failure): boolean =>
-  FailureMeaning.isTemporary(failure) && (failure._tag !== "NodeStopped" || "nodeName" in failure)
+  FailureMeaning.isTemporary(failure) &&
+  !FailureMeaning.isOfClosedClient(failure) &&
+  (failure._tag !== "NodeStopped" || "nodeName" in failure)
 
 /**
  * Retries `call` until it succeeds or fails permanently. The caller can turn retries off with `hasBegun`:

@@ -33,7 +33,7 @@ export class Leadership extends Context.Service<
     readonly current: () => Leader
     /**
      * Streams the current leader, then each change. A slow consumer may miss intermediate changes, but always
-     * receives the latest leader.
+     * receives the latest leader. When the node closes, the stream reports no leader, and ends.
      */
     readonly changes: Stream.Stream<Leader>
   }
