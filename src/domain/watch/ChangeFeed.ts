@@ -42,6 +42,11 @@ export class ChangeFeed {
   private bytes = 0
   /** The number of bytes added to the history since the last time that all watchers were woken. */
   private unmarkedBytes = 0
+  /**
+   * The memory of the changes kept since a watcher last received a change, or was woken. Above
+   * `bytesMax`, the feed has lost that watcher's position anyway, and stays empty until the next use.
+   */
+  private unusedBytes = 0
   /** The changes of the commit in progress. */
   private stagedChanges: Array<FedChanges> = []
   /** The newest revision of the commit in progress whose changes were not recorded. */
@@ -114,18 +119,31 @@ export class ChangeFeed {
   private publish(historyBytesMax: number): void {
     const { stagedChanges } = this
     this.stagedChanges = []
-    for (const changes of stagedChanges) {
-      const copy = copyOf(changes)
-      this.changes.push(copy)
-      this.bytes += memoryBytesOf(copy)
-      this.unmarkedBytes += bytesOf(changes)
-    }
-    this.evict()
+    const next = (stagedChanges.at(-1)!.revision + 1) as Revision
     notify(this.interests, stagedChanges)
+    for (const changes of stagedChanges) this.unmarkedBytes += bytesOf(changes)
     if (this.unmarkedBytes >= historyBytesMax / 4) {
       this.unmarkedBytes = 0
-      this.interests.wakeAll((stagedChanges.at(-1)!.revision + 1) as Revision)
+      this.interests.wakeAll(next)
     }
+    if (this.pendingWakes.length > 0) this.noteUse()
+    if (this.unusedBytes <= bytesMax) this.keep(stagedChanges)
+    else this.dropBefore(next)
+  }
+
+  private keep(committed: ReadonlyArray<FedChanges>): void {
+    for (const changes of committed) {
+      const bytes = memoryBytesOf(changes)
+      this.changes.push(copyOf(changes))
+      this.bytes += bytes
+      this.unusedBytes += bytes
+    }
+    this.evict()
+  }
+
+  /** Notes that a watcher receives changes, from the feed or from the stored history. */
+  noteUse(): void {
+    this.unusedBytes = 0
   }
 
   /**

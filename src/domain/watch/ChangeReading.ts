@@ -59,6 +59,7 @@ export function read(source: Source, { from, span }: ChangeQuery): ChangePage {
     // A very large request gets its own page, so that the page fits in the room of one response.
     if (rowCount > 0 && bytes > Limits.answerBytesMax) return { sets, next: revision }
     rowCount += rows.length
+    if (watchedRows.length > 0) feed.noteUse()
     if (watchedRows.length === rows.length) {
       changes.opened ??= openChanges(source, changes)
       sets.push(changes.opened)

@@ -76,6 +76,8 @@ export function grown(
  * being applied.
  */
 const page = { limit: 256, bytesMax: 256 * Limits.kibibyte }
+/** A page reaches this far past the rows that are due. Trimming must see the first row that stays. */
+const pageMarginBytes = 8 * Limits.kibibyte
 /**
  * Trimming shrinks the history to below its size limit, so that the next few entries need no trimming. This
  * is the largest margin that it aims for.
@@ -105,7 +107,9 @@ export function trimmed(
   const targetBytes = bytesMax - Math.min(slackBytesMax, bytesMax / 4)
   let { bytes, oldest } = history
   let rowCount = 0
-  for (const row of rowsFrom(transaction, oldest, { toleratesBody: true, isTolerant: isSole })) {
+  const tolerance = { toleratesBody: true, isTolerant: isSole }
+  const dueBytes = () => (oldest < since ? page.bytesMax : bytes - targetBytes)
+  for (const row of rowsFrom(transaction, oldest, tolerance, dueBytes)) {
     const { key, value } = row
     const revision = soundRevisionOf(row, reading)
     if (revision === undefined) {
@@ -186,15 +190,20 @@ export function purged(
   return from(Math.max(oldest, through + 1))
 }
 
-/** Lazily yields the rows starting at `revision`, reading one page at a time. */
+/**
+ * Lazily yields the rows starting at `revision`, reading one page at a time. `dueBytes` estimates how much
+ * more the caller will take. It only sizes the pages, and never changes which rows are yielded.
+ */
 export function* rowsFrom(
   reader: StateReader,
   revision: Revision,
-  tolerance?: Pick<KeyRange, "isTolerant" | "toleratesBody">
+  tolerance?: Pick<KeyRange, "isTolerant" | "toleratesBody">,
+  dueBytes = (): number => page.bytesMax
 ): Generator<Row> {
   let from: Uint8Array = HistoryRecord.from(revision)
   for (;;) {
-    const rows = reader.range("history", { from, ...page, ...tolerance })
+    const bytesMax = Math.min(page.bytesMax, Math.max(0, dueBytes()) + pageMarginBytes)
+    const rows = reader.range("history", { from, ...page, bytesMax, ...tolerance })
     yield* rows
     const last = rows.at(-1)
     // Only an empty page marks the end. A page with few rows may have been cut short by the byte limit.

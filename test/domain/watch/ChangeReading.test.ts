@@ -1,7 +1,7 @@
 /** SPEC §22: a watcher receives each change to its keys exactly once, wherever it starts. */
-import { expect, it } from "vitest"
+import { describe, expect, it } from "vitest"
 import type { Revision } from "../../../src/domain/Ids.ts"
-import type { Span } from "../../../src/domain/kv/Span.ts"
+import * as Span from "../../../src/domain/kv/Span.ts"
 import { ChangeFeed } from "../../../src/domain/watch/ChangeFeed.ts"
 import { seededNumbers } from "../../support/SeededNumbers.ts"
 import { watchedStore } from "./WatchedStore.ts"
@@ -41,4 +41,47 @@ it("a watcher reads the same changes from the in-memory feed as from the stored 
       if (from === 1) expect(stored.pageCount, "no page grows with the history").toBeGreaterThan(5)
     }
   }
+})
+
+describe("the feed of a node whose watchers receive nothing", () => {
+  const value = "v".repeat(100_000)
+  const isFed = ({ feed, state }: ReturnType<typeof watchedStore>) =>
+    feed.since <= state.applied.revision
+  /** Writes more than the feed can hold, while `meanwhile` runs after each write. */
+  const flooded = (meanwhile = (_: ReturnType<typeof watchedStore>) => {}) => {
+    const watched = watchedStore({ bytesMax: 2 ** 26 })
+    for (let count = 0; count < 50; count++) {
+      watched.request([["busy", value]])
+      meanwhile(watched)
+    }
+    return watched
+  }
+  const quiet = Span.only(Buffer.from("quiet"))
+
+  it("keeps no changes, and a late watcher reads them all from the history", () => {
+    const watched = flooded(({ read, state }) => read(state.applied.revision, quiet))
+    expect(isFed(watched)).toBe(false)
+    expect([...watched.feed.from(watched.feed.since)]).toEqual([])
+    expect(watched.read(48).found).toEqual(watched.told.slice(47))
+    watched.request([["busy", "again"]])
+    expect(isFed(watched), "a watcher has read changes").toBe(true)
+    expect(watched.read(48).found).toEqual(watched.told.slice(47))
+  })
+
+  it("keeps the change that wakes a watcher, but not one that ends a key wait", () => {
+    const watched = flooded()
+    watched.feed.waitForKey(quiet, () => {})
+    watched.request([["quiet", "1"]])
+    expect(isFed(watched)).toBe(false)
+    watched.feed.wait(quiet, () => {})
+    watched.request([["quiet", "2"]])
+    expect([...watched.feed.from(watched.feed.since)]).toMatchObject([{ revision: 52 }])
+  })
+
+  it("keeps being filled for a watcher that reads without ever waiting", () => {
+    flooded((watched) => {
+      expect(isFed(watched)).toBe(true)
+      watched.read(watched.state.applied.revision)
+    })
+  })
 })

@@ -44,6 +44,41 @@ describe("the history of changes for watchers (SPEC §22)", () => {
     }
   })
 
+  it.for([20, 1_024, 20_000])(
+    "drops exactly the rows that the rule of 1.8.0 names, and reads few others, with values of about %i bytes",
+    (valueBytes) => {
+      const [bytesMax, targetBytes] = [2 ** 20, 2 ** 20 - 2 ** 18]
+      const numbers = seededNumbers(valueBytes)
+      const watched = watchedStore({ bytesMax })
+      const revisions: Array<{ bytes: number; rowCount: number }> = []
+      let [bytes, droppedCount, oldest] = [0, 0, 0]
+      while (oldest <= revisions.length / 4) {
+        const steps = Array.from(
+          { length: 1 + numbers.below(Math.ceil(2_000 / valueBytes)) },
+          (_, at) => [`k${at}`, "v".repeat(valueBytes + numbers.below(valueBytes))] as const
+        )
+        watched.request(steps)
+        const cost = steps.reduce((sum, [key, value]) => sum + key.length + value.length + 48, 0)
+        revisions.push({ bytes: cost, rowCount: steps.length })
+        bytes += cost
+        const rowsUntil = bytes > bytesMax ? droppedCount + 2_048 : 0
+        for (; bytes > targetBytes && droppedCount < rowsUntil; oldest++) {
+          bytes -= revisions[oldest]!.bytes
+          droppedCount += revisions[oldest]!.rowCount
+        }
+        expect(watched.state.history).toMatchObject({
+          bytes,
+          oldest: oldest + 1,
+          since: oldest + 1
+        })
+      }
+      expect(watched.contents().history.map(HistoryRecord.revisionOf)).toEqual(
+        revisions.flatMap(({ rowCount }, at) => Array(at < oldest ? 0 : rowCount).fill(at + 1))
+      )
+      expect(watched.trimmed.readCount).toBeLessThan(1.2 * droppedCount)
+    }
+  )
+
   it("keeps all changes of the newest request, even if they exceed its byte limit", () => {
     const watched = watchedStore({ bytesMax: 100 })
     watched.request([["a", "x"]])

@@ -4,6 +4,11 @@ import { open } from "../../../src/domain/apply/SealedValueStore.ts"
 import * as StoreChanges from "../../../src/domain/apply/StoreChanges.ts"
 import type { LogIndex, Revision } from "../../../src/domain/Ids.ts"
 import * as Span from "../../../src/domain/kv/Span.ts"
+import type {
+  KeyRange,
+  StateTransaction,
+  Table
+} from "../../../src/domain/state/StateTransaction.ts"
 import { Counters } from "../../../src/domain/telemetry/Counters.ts"
 import { ChangeFeed } from "../../../src/domain/watch/ChangeFeed.ts"
 import * as ChangeReading from "../../../src/domain/watch/ChangeReading.ts"
@@ -35,7 +40,20 @@ export function watchedStore({
     { index: 1 as LogIndex, revision: 0 as Revision }
   )
 
+  const trimmed = { readCount: 0 }
+  const counting = (transaction: StateTransaction): StateTransaction =>
+    Object.assign(Object.create(transaction), {
+      remove: (table: Table, key: Uint8Array) => transaction.remove(table, key),
+      range: (table: Table, range: KeyRange) => {
+        const rows = transaction.range(table, range)
+        trimmed.readCount += rows.length
+        return rows
+      }
+    })
+
   return {
+    /** How many rows trimming has read. */
+    trimmed,
     contents,
     feed,
     state,
@@ -51,7 +69,7 @@ export function watchedStore({
             else values.put(text(key), text(value))
           }
         })
-        StoreChanges.trimHistory({ ...parts, transaction })
+        StoreChanges.trimHistory({ ...parts, transaction: counting(transaction) })
       })
       feed.tell(bytesMax)
       const { revision } = state.applied
