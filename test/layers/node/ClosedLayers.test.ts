@@ -26,6 +26,7 @@ import * as ClientProcedures from "../../../src/layers/operations/ClientProcedur
 import * as NodeProcedures from "../../../src/layers/operations/NodeProcedures.ts"
 import * as Kv from "../../../src/layers/program/Kv.ts"
 import * as KvValues from "../../../src/layers/program/KvValues.ts"
+import { MemoryDisk } from "../../../src/layers/storage/MemoryDisk.ts"
 import { ClusterAdmin } from "../../../src/services/administration/ClusterAdmin.ts"
 import { Leadership } from "../../../src/services/administration/Leadership.ts"
 import { Cutover } from "../../../src/services/cutover/Cutover.ts"
@@ -141,6 +142,7 @@ const occupy = Effect.gen(function* () {
 const requests: Readonly<Record<string, Call>> = {
   get: Kv.getText("key"),
   count: Kv.count({ prefix: "key" }),
+  pastChanges: Stream.runDrain(Kv.pastChanges({ key: "key" })),
   grant: Leases.use(({ grant }) => grant({ leaseId: newLease(), ttlMillis: hour })),
   leases: Leases.use(({ list }) => list),
   keep: Watch.use(({ keep }) => keep({ isRenewed: true })),
@@ -232,6 +234,31 @@ describe.for(Object.keys(ways))("closing %s", (name) => {
       })
   )
 })
+
+it.live("closing a node ends a cutover and the calls that wait for it, at any step", () =>
+  Effect.gen(function* () {
+    const put = Kv.put("key", "value")
+    const calls = {
+      cutover: Cutover.use(({ enableRaftEnvelope }) => enableRaftEnvelope),
+      rotation: EncryptionAdmin.use(({ rotateDek }) => rotateDek({ purpose: "storage" })),
+      level: ClusterAdmin.use(({ raiseLevel }) => raiseLevel),
+      rewrite: EncryptionAdmin.use(({ rewrite }) => rewrite),
+      put
+    }
+    for (let turnCount = 0; turnCount < 24; turnCount++) {
+      const options = { disk: new MemoryDisk(), nodeName: NodeName.make("n1"), settings }
+      const opened = yield* open(
+        Layer.provide(Sealog.layerKvMemory({ ...options, beginSealed: false }), kek())
+      )
+      yield* Context.get(opened.context, EncryptionAdmin).enableStorageEnvelope
+      const running = yield* startAll(calls, opened)
+      yield* Sockets.turns(turnCount)
+      running.push(...(yield* startAll({ put }, opened)))
+      yield* opened.close
+      expect((yield* endsOf(running)).filter((end) => !isOrderly(end))).toEqual([])
+    }
+  })
+)
 
 it.live("closing a client fails a waiter whose Locks layer stays open", () =>
   Effect.gen(function* () {
