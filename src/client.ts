@@ -293,6 +293,7 @@ export type {
   Waiting as InferredScrubWaiting
 } from "./layers/operations/ScrubWait.ts"
 export type { Entry as InferredKvEntry } from "./layers/program/Kv.ts"
+export type { Failure as InferredPastChangesFailure } from "./layers/program/PastChanges.ts"
 export type {
   CapabilityRefusal as InferredCapabilityRefusal,
   ChangeFailure as InferredChangeFailure,
