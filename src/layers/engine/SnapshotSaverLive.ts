@@ -11,6 +11,7 @@ import * as Clock from "effect/Clock"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
+import * as Latch from "effect/Latch"
 import * as Layer from "effect/Layer"
 import * as Result from "effect/Result"
 import * as Scope from "effect/Scope"
@@ -93,8 +94,11 @@ const make = Effect.gen(function* () {
   const turn = yield* Semaphore.make(1)
   const save = Effect.gen(function* () {
     // Save one snapshot at a time, to limit the growth of the database file: LMDB cannot reuse old pages
-    // while a snapshot is being read.
-    yield* Effect.acquireRelease(turn.take(1), () => turn.release(1))
+    // while a snapshot is being read. A fiber holds the turn, so that the wait for it can be interrupted.
+    const hasTurn = yield* Latch.make(false)
+    const hold = turn.withPermits(1)(Effect.andThen(hasTurn.open, Effect.never))
+    yield* Effect.forkScoped(hold, { startImmediately: true })
+    yield* hasTurn.await
     yield* engine.readIndex
     return yield* saveDurable
   })

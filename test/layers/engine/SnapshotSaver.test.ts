@@ -31,3 +31,23 @@ it.effect(
       yield* Effect.scoped(save)
     }).pipe(Effect.scoped)
 )
+
+it.effect(
+  "a backup that waits for another can be interrupted, and leaves the turn to the next",
+  () =>
+    Effect.gen(function* () {
+      const node = yield* Layer.build(memoryNode({ disk: new MemoryDisk() }))
+      yield* Effect.provideContext(Effect.andThen(ready, put("k", "v")), node)
+      const { save } = Context.get(node, SnapshotSaver)
+      yield* Effect.scoped(
+        Effect.gen(function* () {
+          yield* save
+          const queued = yield* Effect.forkChild(Effect.scoped(save), { startImmediately: true })
+          queued.interruptUnsafe()
+          for (let turn = 0; turn < 100; turn++) yield* Effect.yieldNow
+          assert.isDefined(queued.pollUnsafe())
+        })
+      )
+      yield* Effect.scoped(save)
+    }).pipe(Effect.scoped)
+)
