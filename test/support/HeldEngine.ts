@@ -42,6 +42,7 @@ export class HeldEngine {
   intake: Intake = { _tag: "Open", term: 1 as Term }
   /** Only a cutover reads this. Leave it `undefined` in other tests, so that a read throws. */
   markerCounts: boolean | undefined = undefined
+  sealingReady: Effect.Effect<void> = Effect.void
   readonly held: Array<HeldProposal> = []
 
   get layer() {
@@ -63,7 +64,7 @@ export class HeldEngine {
       markerCounts: () => this.markerCounts ?? unexpectedCall(),
       answersFromNow: () => unexpectedCall(),
       isMembershipPending: () => unexpectedCall(),
-      sealingReady: Effect.void,
+      sealingReady: Effect.suspend(() => this.sealingReady),
       status: () => unexpectedCall(),
       isRemoved: () => unexpectedCall(),
       leaderlessMillis: () => unexpectedCall(),

@@ -75,6 +75,18 @@ describe("a node's retry policy for requests", () => {
       }).pipe(Effect.provide(services))
   )
 
+  it.effect("does not wait for the quiescence barrier to retry after another refusal", () =>
+    Effect.gen(function* () {
+      const barrier = yield* QuiescenceBarrier
+      const { duringCutover } = yield* RetryPolicies.make
+      const { effect, state } = request(new LeaderNotReady({ awaits: "noop" }))
+      barrier.close()
+      yield* Effect.forkChild(duringCutover(effect), { startImmediately: true })
+      yield* TestClock.adjust(timeoutMillis / 2)
+      assert.isAbove(state.attempts, 1)
+    }).pipe(Effect.provide(services))
+  )
+
   it.effect.each([
     new LeaderNotReady({ awaits: "noop" }),
     new NotLeader({ leader: undefined }),

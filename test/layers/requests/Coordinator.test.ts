@@ -14,6 +14,7 @@ import {
   TooManyProposals
 } from "../../../src/domain/engine/Errors.ts"
 import type { LogIndex, Term } from "../../../src/domain/Ids.ts"
+import * as Limits from "../../../src/domain/Limits.ts"
 import { MemoryDisk } from "../../../src/layers/storage/MemoryDisk.ts"
 import { QuiescenceBarrier } from "../../../src/services/cutover/QuiescenceBarrier.ts"
 import { WrapFlag } from "../../../src/services/cutover/WrapFlag.ts"
@@ -248,6 +249,20 @@ describe("the coordinator's request queue (SPEC §9, §13)", () => {
         yield* start(propose("a"))
         expect(requestsOf(yield* engine.proposal(2))).toEqual(["a"])
       }).pipe(Effect.provide(coordinator(engine)))
+    }
+  )
+
+  it.effect(
+    "keeps no disk space reserved for a request that the quiescence barrier refuses",
+    () => {
+      // One such request fits above `freeBytesMin`, but two do not.
+      const disk = { freeBytes: 257 * Limits.mebibyte }
+      return Effect.gen(function* () {
+        const barrier = yield* QuiescenceBarrier
+        barrier.close()
+        const refusals = yield* Effect.replicateEffect(Effect.flip(propose("a".repeat(300_000))), 2)
+        expect(refusals.map(({ _tag }) => _tag)).toEqual(["CutoverInFlight", "CutoverInFlight"])
+      }).pipe(Effect.provide(coordinatorOver(new HeldEngine(), { disk })))
     }
   )
 })
