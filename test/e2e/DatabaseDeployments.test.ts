@@ -31,6 +31,26 @@ describe("a new instance of a service on PostgreSQL", () => {
     expect(yield* term).toBe(before)
   })
 
+  it("exits without harm if it could not listen or write, but may share the holder's address", function* () {
+    const { addresses, holder, kek, server, start, succeed, term, url } = yield* fresh
+    const first = yield* holder(0, kek)
+    const before = yield* term
+    const serve = (listen: string) =>
+      Process.start(["serve", "--database", url, "--listen", listen, ...kek])
+    // This address is reserved for documentation, so the machine does not have it.
+    expect((yield* (yield* serve("192.0.2.1:7070")).end).stderr).toContain("(ListenFailure)")
+    yield* server.query("CREATE ROLE reader LOGIN IN ROLE pg_read_all_data")
+    const reader = yield* start(1, kek, { SEALOG_DATABASE: url.replace("postgres@", "reader@") })
+    expect(yield* refusalOf(reader)).toContain("lacks INSERT on sealog_log")
+    expect(yield* term).toBe(before)
+
+    const beside = yield* serve(addresses[0])
+    yield* beside.said(/a takeover fails unless the holder frees this address/)
+    yield* Process.stop(first, "SIGTERM")
+    yield* beside.firstLine
+    yield* succeed("kv", "put", "a", "1")
+  })
+
   it("exits as a standby once the log is encrypted with another KEK, or its KEK is removed", function* () {
     const { holder, kek, otherKek, path, standby, succeed, term } = yield* fresh
     copyFileSync(path("kek"), path("own"))

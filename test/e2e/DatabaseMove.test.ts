@@ -2,6 +2,7 @@
 import { describe, expect } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import { fresh, it, type Service, until } from "../support/DatabaseService.ts"
+import * as Cluster from "../support/ProcessCluster.ts"
 import * as Process from "../support/ProcessSealog.ts"
 
 /** Leaves a stopped node in `n1`, which holds one key. */
@@ -44,6 +45,18 @@ describe("sealog log move", () => {
     expect(yield* succeed("kv", "get", "canary", "--endpoint", addresses[1])).toBe("canary\n")
     expect(yield* term).toBe(before)
     expect(yield* holds("canary")).toBe(false)
+  })
+
+  it("refuses a member of a cluster, which then still serves", function* () {
+    const service = yield* fresh
+    const all = yield* Cluster.places(2)
+    const { nodes } = yield* Cluster.founded(all)
+    yield* Cluster.put(all, "a", "1")
+    for (const node of nodes) yield* Process.stop(node, "SIGTERM")
+    const line = ["log", "move", "--data-dir", all[0].directory, "--database", service.url]
+    Process.assertRefused(yield* Process.sealog(...line), /has other members.*restored backup/)
+    yield* Cluster.serveAll(all)
+    yield* Cluster.put(all, "a", "2")
   })
 
   it("moves a plaintext log only without a KEK", function* () {

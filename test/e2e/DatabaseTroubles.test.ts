@@ -42,7 +42,10 @@ describe("a service on PostgreSQL", () => {
   it("goes on with every write after the promotion of a synchronous standby", function* () {
     const { primary, promote, standby } = yield* Postgres.startPair("synchronous")
     const address = yield* Postgres.address(primary)
-    const { holder, kek, succeed } = yield* on(standby, address.url)
+    const { holder, kek, start, succeed } = yield* on(standby, address.url)
+    const mistaken = yield* start(1, kek, { SEALOG_DATABASE: standby.url })
+    yield* mistaken.said(/leads to a read-only standby/)
+    yield* Process.stop(mistaken, "SIGTERM")
     const instance = yield* holder(0, kek)
     yield* succeed("kv", "put", "a", "1")
     yield* primary.kill

@@ -115,7 +115,7 @@ export class LogMoveRefused extends ReadableError.WithSchema<LogMoveRefused>()("
 }
 
 const advice = {
-  notAlone: "the cluster has other members; remove them first",
+  notAlone: "the cluster has other members; remove them first, or move a restored backup",
   notReady: "this node is not the leader yet; try again",
   notSealed:
     "it is not encrypted. First run `sealog encryption enable` or NodeProcedures.encryptEverything. To move plaintext, omit the command's KEK, or the `sealing` option",

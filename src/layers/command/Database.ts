@@ -20,10 +20,14 @@ import type { SharedLogFormatUnknown } from "../../domain/database-log/Errors.ts
 import * as ErrorCode from "../../domain/ErrorCode.ts"
 import * as PrintableText from "../../domain/PrintableText.ts"
 import type { SharedLog } from "../../services/database-log/SharedLog.ts"
+import { defaultTablePrefix } from "../database-log/Options.ts"
 import { retry } from "../database-log/Retry.ts"
 import * as SharedLogSql from "../database-log/SharedLogSql.ts"
+import type { Row } from "../database-log/StatementRunner.ts"
+import * as Statements from "../database-log/Statements.ts"
 import * as SecretFile from "../encryption/SecretFile.ts"
 import * as PathText from "../runtime/PathText.ts"
+import * as RunningClock from "../runtime/RunningClock.ts"
 import * as UrgentWarning from "../runtime/UrgentWarning.ts"
 import * as Arguments from "./Arguments.ts"
 import { type DatabaseFlags, logOf } from "./DatabaseFlags.ts"
@@ -31,6 +35,7 @@ import { DatabaseAway, DatabaseRefused } from "./Failure.ts"
 
 /** How long a start or a statement waits for the database. */
 const patienceMillis = 60_000
+const answerMillis = 10_000
 const passwordBytesMax = 4_096
 
 type Failure = DatabaseAway | DatabaseRefused
@@ -67,6 +72,12 @@ export const connect: (
     Effect.provideContext(client),
     Effect.catchTag("SharedLogUnavailable", ({ cause }) => Effect.fail(failureOf(cause)))
   )
+  const [lacking] = yield* ask(client, Statements.make(defaultTablePrefix).missingRights)
+  if (lacking !== undefined) {
+    return yield* refuse(
+      `the database role lacks ${lacking.privilege} on ${lacking.name}; grant the rights that docs/reference/postgresql.md lists`
+    )
+  }
   return Context.merge(client, services)
 })
 
@@ -139,16 +150,30 @@ const sslOf = (
       refuse(`cannot use sslrootcert, sslcert or sslkey of --database: ${(cause as Error).message}`)
   })
 
-/** Returns the first client that can connect, and waits while the database is away. */
+const ask = (
+  client: Context.Context<SqlClient>,
+  statement: string
+): Effect.Effect<ReadonlyArray<Row>, Failure> =>
+  Context.get(client, SqlClient)
+    .unsafe<Row>(statement)
+    .pipe(
+      Effect.mapError(({ reason }) => reason.cause),
+      RunningClock.timeout(answerMillis),
+      Effect.mapError(failureOf)
+    )
+
+/** Returns the first client that reaches a primary, and waits while the database is away. */
 const firstAccepted = Effect.fnUntraced(function* <Client extends Context.Context<SqlClient>>(
   clients: ReadonlyArray<Client>
 ): Effect.fn.Return<Client, Failure> {
   const attempt = Effect.gen(function* () {
     const refusals: Array<DatabaseRefused> = []
     for (const client of clients) {
-      const result = yield* Effect.result(Effect.scoped(Context.get(client, SqlClient).reserve))
-      if (Result.isSuccess(result)) return client
-      const failure = failureOf(result.failure.reason.cause)
+      const result = yield* Effect.result(ask(client, "SELECT 1 WHERE pg_is_in_recovery()"))
+      if (Result.isSuccess(result) && result.success.length === 0) return client
+      const failure = Result.isFailure(result)
+        ? result.failure
+        : new DatabaseAway({ message: "the URL leads to a read-only standby, not to the primary" })
       if (failure._tag === "DatabaseAway") return yield* failure
       refusals.push(failure)
     }

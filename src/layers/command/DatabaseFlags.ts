@@ -31,6 +31,11 @@ export const others: {
       (text) => text !== "" && text.length <= Limits.sharedLogNameMax,
       () => `Expected 1 to ${Limits.sharedLogNameMax} characters`
     ),
+    // The name appears in every log line, and a URL can hold a password.
+    Flag.filter(
+      (text) => !/^postgres(ql)?:\/\//.test(text),
+      () => "Expected a name; the URL belongs to --database"
+    ),
     Flag.withDescription(`Name of the log in the database. Default: ${defaultLog}`),
     Flag.optional,
     Flag.map(Option.getOrUndefined)

@@ -8,7 +8,7 @@ import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as References from "effect/References"
 import * as Result from "effect/Result"
-import { SharedLogInUse } from "../../domain/database-log/Errors.ts"
+import { LogMoveRefused, SharedLogInUse } from "../../domain/database-log/Errors.ts"
 import { lifetimeMillis } from "../../domain/database-log/Seat.ts"
 import type { NodeName } from "../../domain/Ids.ts"
 import * as LocalRecord from "../../domain/log/LocalRecord.ts"
@@ -102,7 +102,12 @@ const moveFrom = Effect.fnUntraced(function* (source: Source, options: Options) 
     yield* (yield* LogMove).move
   }).pipe(
     Effect.provide(Layer.provide(node, yield* KekSource.layerOf(options))),
-    Effect.provideService(References.MinimumLogLevel, "None")
+    Effect.provideService(References.MinimumLogLevel, "None"),
+    Effect.catchDefect((defect) =>
+      StoppedNode.hasOtherMembers(defect)
+        ? Effect.fail(new LogMoveRefused({ reason: "notAlone" }))
+        : Effect.die(defect)
+    )
   )
   return { wasAlready: false }
 })

@@ -9,6 +9,7 @@ import { join } from "node:path"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import { NoNodeInDirectory } from "../../domain/state/Errors.ts"
+import * as TransportNone from "../peer/TransportNone.ts"
 import * as PathAccess from "../runtime/PathAccess.ts"
 import * as Node from "./Node.ts"
 
@@ -27,3 +28,7 @@ export const absenceIn = (directory: string): NoNodeInDirectory =>
     directory,
     ...(PathAccess.isHidden(join(directory, "log")) && { isDenied: true })
   })
+
+/** Whether a single node died because its directory belongs to a cluster. Only the open node knows that. */
+export const hasOtherMembers = (defect: unknown): boolean =>
+  defect instanceof Error && defect.message.includes(TransportNone.noPeers)

@@ -5,11 +5,14 @@ import { invariant } from "../../domain/Invariant.ts"
 import { Transport } from "../../services/peer/Transport.ts"
 import { Telemetry } from "../../services/telemetry/Telemetry.ts"
 
+/** The invariant that fails if the directory of a cluster's member is opened as a single node. */
+export const noPeers = "a lone voter has no peers"
+
 /** The transport for a group with a single voter. */
 export const layer: Layer.Layer<Transport> = Layer.succeed(Transport, {
   send: (messages) => invariant(messages.length === 0, "a lone voter sends no messages"),
   attach: () => {},
-  setPeers: (peers) => invariant(peers.length === 0, "a lone voter has no peers"),
+  setPeers: (peers) => invariant(peers.length === 0, noPeers),
   sendSnapshot: () => Effect.die(new Error("a lone voter has no peer to send a snapshot to")),
   connections: () => []
 })

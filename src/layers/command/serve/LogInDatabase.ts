@@ -15,7 +15,6 @@ import * as Layer from "effect/Layer"
 import * as Runtime from "effect/Runtime"
 import type * as Scope from "effect/Scope"
 import type { SqlClient } from "effect/sql/SqlClient"
-import * as ReplicatedState from "../../../domain/apply/ReplicatedState.ts"
 import {
   SharedLogFenced,
   SharedLogRolledBack,
@@ -24,12 +23,10 @@ import {
 } from "../../../domain/database-log/Errors.ts"
 import * as Seat from "../../../domain/database-log/Seat.ts"
 import * as Halt from "../../../domain/engine/Halt.ts"
-import type * as Position from "../../../domain/raft/Position.ts"
 import { SharedLead } from "../../../services/database-log/SharedLead.ts"
 import { SharedLog } from "../../../services/database-log/SharedLog.ts"
 import type { NodeSettingsInput } from "../../../services/node/NodeConfig.ts"
 import { NodeStatus } from "../../../services/node/NodeStatus.ts"
-import { StateStore } from "../../../services/storage/StateStore.ts"
 import { newHead } from "../../database-log/Rules.ts"
 import * as SeatSql from "../../database-log/SeatSql.ts"
 import * as Witness from "../../database-log/Witness.ts"
@@ -39,7 +36,6 @@ import * as NodeConfigLive from "../../node/NodeConfigLive.ts"
 import * as Periodic from "../../runtime/Periodic.ts"
 import { IsUrgent } from "../../runtime/UrgentWarning.ts"
 import * as DatabaseCache from "../../storage/DatabaseCache.ts"
-import * as DataDirectoryLock from "../../storage/DataDirectoryLock.ts"
 import * as DatabaseMetrics from "../../telemetry/DatabaseMetrics.ts"
 import * as MetricFamily from "../../telemetry/MetricFamily.ts"
 import * as TelemetryLive from "../../telemetry/TelemetryLive.ts"
@@ -47,11 +43,11 @@ import * as Database from "../Database.ts"
 import { logOf } from "../DatabaseFlags.ts"
 import { DatabaseRefused } from "../Failure.ts"
 import * as KekSource from "../KekSource.ts"
+import * as Cache from "./Cache.ts"
 import type { Opened, Parts, Place } from "./Opening.ts"
 import type { Common, InDatabase } from "./Options.ts"
 import * as SeatNotice from "./SeatNotice.ts"
 import * as Standby from "./Standby.ts"
-import { hasData } from "./UnknownSettings.ts"
 
 type Options = Common & InDatabase
 
@@ -67,15 +63,18 @@ export const make: (options: Options) => Effect.Effect<Place, Error, Scope.Scope
   Effect.fnUntraced(function* (options) {
     yield* refuseMemberFlags(options)
     const { directory } = options
-    const cached = directory === undefined ? newHead.last : yield* openCache(directory)
+    const cached = directory === undefined ? undefined : yield* Cache.open(directory)
     const database = yield* Effect.provideService(Database.connect(options), IsUrgent, true)
-    const witness = Witness.make(Context.get(database, SharedLog), cached)
+    const log = Context.get(database, SharedLog)
+    if (cached !== undefined) yield* Cache.requireOf(log, cached)
+    const witness = Witness.make(log, cached?.last ?? newHead.last)
     const instance: Instance = { options, witness, isFit: false }
     return {
       open: (parts) => Effect.provideContext(open(instance, parts), database),
       afterFailure: (error) => {
         const cause = causesOf(error).find((cause) => cause instanceof SharedLogRolledBack)
-        if (cause !== undefined) return Effect.fail(new WritesLost({ cause, directory }))
+        if (cause !== undefined)
+          return Effect.fail(new WritesLost({ cause, cache: Cache.filledIn(directory) }))
         if (!isPassing(error)) return Effect.fail(error)
         const event = TelemetryLive.log({ _tag: "SeatLost", reason: error.message })
         return Effect.provideService(event, IsUrgent, true)
@@ -104,9 +103,9 @@ const open = Effect.fnUntraced(function* (
       : turn.leave({ last: witness.seen() })
   )
   const onFit = Effect.gen(function* () {
+    if (!instance.isFit) yield* Standby.requireAddress(options.listen)
     instance.isFit = true
-    // No audit sees a standby, so it keeps no state that could be plaintext, or open with a removed KEK.
-    if (directory !== undefined) yield* DatabaseCache.empty(directory)
+    yield* Cache.empty(directory)
     yield* Effect.andThen(metrics, parts.releaseLog)
   })
   yield* Effect.provideService(Standby.awaitSeat({ turn, witness, kek, onFit }), IsUrgent, true)
@@ -162,32 +161,6 @@ function refuseMemberFlags(options: Options): Effect.Effect<void, DatabaseRefuse
   return Effect.fail(new DatabaseRefused({ message }))
 }
 
-/** Locks the directory for the life of the process, and returns the last entry that its cache has applied. */
-const openCache = Effect.fnUntraced(function* (
-  directory: string
-): Effect.fn.Return<Position.Position, Error, Scope.Scope> {
-  yield* Layer.build(DataDirectoryLock.layer({ directory }))
-  if (hasData(directory)) {
-    const message = `${directory} has a log of its own. Move that log with \`sealog log move\`, if you have not yet. With --database, use an empty directory, or none`
-    return yield* new DatabaseRefused({ message })
-  }
-  yield* DatabaseCache.prepare(directory)
-  const cache = DatabaseCache.pathIn(directory)
-  if (!hasData(cache)) return newHead.last
-  const applied = yield* StateStore.use(({ durable }) =>
-    Effect.fromResult(ReplicatedState.appliedOf(durable, Node.groupId))
-  ).pipe(
-    Effect.provide(Node.storesOffline({ directory: cache })),
-    Effect.mapError(({ message }) => {
-      const remedy = "Unless the database has lost writes, you can delete this folder"
-      return new DatabaseRefused({
-        message: `cannot read the cache ${cache}: ${message}. ${remedy}`
-      })
-    })
-  )
-  return applied === undefined ? newHead.last : { term: applied.term, index: applied.index }
-})
-
 /** `serve` always passes both limits. A limit would turn off the compaction that follows the data's size. */
 function withoutDefaultLimits(settings: NodeSettingsInput): NodeSettingsInput {
   const { compactionEntries, compactionTailEntries, ...others } = settings
@@ -215,12 +188,12 @@ const isPassing = (error: unknown): boolean =>
 /** The exit code asks a supervisor not to restart the process, which could then forget the loss. */
 class WritesLost extends Data.TaggedError("SharedLogRolledBack")<{
   readonly cause: SharedLogRolledBack
-  readonly directory: string | undefined
+  readonly cache: string | undefined
 }> {
   override readonly [Runtime.errorExitCode] = Halt.exitCode
   override get message() {
     const { last, log, seen } = this.cause
-    const cache = this.directory && DatabaseCache.pathIn(this.directory)
+    const { cache } = this
     const acceptance =
       cache === undefined
         ? "A new start accepts the loss"

@@ -4,15 +4,20 @@
  * A standby has no node, no state and no client port.
  * Proof: `test/e2e/DatabaseDeployments.test.ts`, `test/e2e/DatabaseTroubles.test.ts`.
  */
+import { createServer } from "node:net"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
+import { ListenFailure } from "../../../domain/api/Errors.ts"
 import { SharedLogMoving } from "../../../domain/database-log/Errors.ts"
+import * as Endpoint from "../../../domain/Endpoint.ts"
+import * as ErrorCode from "../../../domain/ErrorCode.ts"
 import { Keystore } from "../../../services/encryption/Keystore.ts"
 import * as BegunMove from "../../database-log/BegunMove.ts"
 import type { Turn } from "../../database-log/SeatSql.ts"
 import type { Witness } from "../../database-log/Witness.ts"
 import * as KeystoreLive from "../../encryption/KeystoreLive.ts"
 import * as CsprngNode from "../../node/CsprngNode.ts"
+import * as ListenWait from "../../socket/ListenWait.ts"
 import * as TelemetryLive from "../../telemetry/TelemetryLive.ts"
 import type { Parts } from "./Opening.ts"
 import * as SeatNotice from "./SeatNotice.ts"
@@ -55,3 +60,23 @@ const wait = Effect.fnUntraced(function* ({ onFit, turn, witness }: Omit<Options
     })
   )
 })
+
+/**
+ * Binds the client address for a moment, so that a mistyped one fails before a takeover needs it. An address
+ * in use is only a warning, because the holder may run on this machine and give it up.
+ */
+export const requireAddress = (listen: Endpoint.Endpoint): Effect.Effect<void, ListenFailure> =>
+  Effect.callback<void, ListenFailure>((resume) => {
+    const server = createServer((socket) => socket.destroy())
+    server.once("error", (error) => {
+      const failure = new ListenFailure({ listen: Endpoint.format(listen), cause: error.message })
+      resume(
+        ErrorCode.of(error) === "EADDRINUSE"
+          ? Effect.logWarning(
+              `${failure.message}; a takeover fails unless the holder frees this address`
+            )
+          : Effect.fail(failure)
+      )
+    })
+    server.listen(Endpoint.toBind(listen), () => server.close(() => resume(Effect.void)))
+  }).pipe(ListenWait.awaited)
