@@ -19,6 +19,7 @@ import * as PeerAddressLive from "../../../src/layers/admission/PeerAddressLive.
 import { Boot } from "../../../src/services/admission/Boot.ts"
 import { PeerAddress } from "../../../src/services/admission/PeerAddress.ts"
 import { AppliedState } from "../../../src/services/engine/AppliedState.ts"
+import { PeerKeys } from "../../../src/services/storage/PeerKeys.ts"
 import { RaftLogStore } from "../../../src/services/storage/RaftLogStore.ts"
 import { LogLines } from "../../support/LogLines.ts"
 import { incarnationOf, openingOf } from "../../support/PeerIdentities.ts"
@@ -44,12 +45,23 @@ const entriesOf = (members: ReadonlyArray<Member>): ReadonlyArray<Entry> =>
 interface Known {
   readonly applied?: ReadonlyArray<Member>
   readonly log?: ReadonlyArray<Member>
+  readonly nextMemberId?: number
 }
 
 /** Returns the result for node 2, as text. */
-const resolveAddress = ({ applied = [], log = [] }: Known, options: PeerAddressLive.Options) => {
-  const entries = entriesOf(log)
-  const members = { ...Members.empty, byId: new Map(applied.map((member) => [member.id, member])) }
+const resolveAddress = (
+  { applied = [], log = [], nextMemberId = 1 }: Known,
+  options: PeerAddressLive.Options
+) => {
+  // The last entry is a user's, although its bytes would add a member.
+  const entries = entriesOf([...log, memberAt(9, "127.0.0.1:9")]).map(
+    (entry, position): Entry => (position < log.length ? entry : { ...entry, kind: "normal" })
+  )
+  const members = {
+    ...Members.empty,
+    nextMemberId,
+    byId: new Map(applied.map((member) => [member.id, member]))
+  }
   const reader = {
     lastIndex: () => entries.length as LogIndex,
     // Return one entry per call, because a log may be longer than a single read.
@@ -145,6 +157,42 @@ describe("the peer address that a starting node chooses for itself", () => {
         const refused = resolveAddress(coming, { given: at("127.0.0.1:3") })
         expect((yield* Effect.flip(refused))._tag, "somebody is coming").toBe("PeerAddressDiffers")
       }
+    })
+  )
+})
+
+/** Choosing an address opens no socket. */
+describe("a peer address that is not loopback (SPEC §17)", () => {
+  const distant = "192.0.2.2:2"
+  const [one, two] = [memberAt(1, "192.0.2.1:1"), memberAt(2, distant)]
+  const pin = "ab".repeat(32) as Pin
+
+  it.effect("is refused if the member has no pin", () =>
+    Effect.gen(function* () {
+      const member = yield* Effect.flip(resolveAddress({ applied: [one, two] }, {}))
+      const empty = yield* Effect.flip(resolveAddress({}, { given: at(distant) }))
+      expect([member, empty]).toMatchObject([
+        { _tag: "PeerListenRefused", reason: "noKeys" },
+        { _tag: "PeerListenRefused", reason: "keysLost" }
+      ])
+    })
+  )
+
+  it.effect("is accepted if the member has a pin, or received pins at its admission", () =>
+    Effect.gen(function* () {
+      expect(yield* resolveAddress({ applied: [one, { ...two, pin }] }, {})).toBe(distant)
+      const keys = Layer.mock(PeerKeys, {
+        told: () => new Map([[one.id, pin]]),
+        vouchers: () => []
+      })
+      expect(yield* Effect.provide(resolveAddress({}, { given: at(distant) }), keys)).toBe(distant)
+    })
+  )
+
+  it.effect("is not used by a removed member", () =>
+    Effect.gen(function* () {
+      const options = { given: at(distant), listen: at(distant) }
+      expect(yield* resolveAddress({ applied: [one], nextMemberId: 3 }, options)).toBeUndefined()
     })
   )
 })

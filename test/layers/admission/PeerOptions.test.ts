@@ -1,14 +1,16 @@
 /** What a node makes of `--bootstrap` and `--join`, with and without data. */
-import { mkdirSync } from "node:fs"
+import { mkdirSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
 import { describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import type * as Layer from "effect/Layer"
 import * as TemporaryDirectory from "../../../scripts/processes/TemporaryDirectory.ts"
 import * as Endpoint from "../../../src/domain/Endpoint.ts"
-import { NodeName } from "../../../src/domain/Ids.ts"
+import { NodeName, type Pin } from "../../../src/domain/Ids.ts"
 import * as BootstrapList from "../../../src/domain/peer/BootstrapList.ts"
+import * as Invitation from "../../../src/domain/peer/Invitation.ts"
 import * as Join from "../../../src/domain/peer/Join.ts"
+import * as JoinSecret from "../../../src/domain/peer/JoinSecret.ts"
 import * as PeerOptions from "../../../src/layers/admission/PeerOptions.ts"
 import { Admission } from "../../../src/services/admission/Admission.ts"
 import { incarnationOf } from "../../support/PeerIdentities.ts"
@@ -17,6 +19,9 @@ interface Flags {
   readonly bootstrap?: string
   readonly join?: string
   readonly peerListen?: string
+  readonly peerAdvertise?: string
+  /** The content of the file of `--bootstrap-secret`. */
+  readonly secret?: string
 }
 
 const nodeName = NodeName.make("n1")
@@ -26,14 +31,16 @@ const list = `n1=${first},n2=${second},n3=${third}`
 const planOf = Effect.fnUntraced(function* (flags: Flags, directoryHolds: "log" | "nothing") {
   const directory = yield* TemporaryDirectory.make("peers")
   if (directoryHolds === "log") mkdirSync(join(directory, "log"))
+  const secretPath = join(directory, "secret")
+  if (flags.secret !== undefined) writeFileSync(secretPath, flags.secret, { mode: 0o600 })
   return yield* PeerOptions.peersOf({
     directory,
     nodeName,
     bootstrap: BootstrapList.parse(flags.bootstrap ?? ""),
-    bootstrapSecret: undefined,
+    bootstrapSecret: flags.secret === undefined ? undefined : secretPath,
     join: Join.parse(flags.join ?? ""),
     peerListen: Endpoint.parse(flags.peerListen ?? ""),
-    peerAdvertise: undefined,
+    peerAdvertise: Endpoint.parse(flags.peerAdvertise ?? ""),
     hasKek: false
   })
 })
@@ -79,3 +86,49 @@ it.live.each<readonly [Flags, ReadonlyArray<string>]>([
     expect((yield* planOf(flags, "log")).address.otherNodes).toEqual(otherNodes)
   })
 )
+
+/** A plan opens no socket, so nothing dials or binds these addresses. */
+describe("the peer flags of a new node (SPEC §17)", () => {
+  const [here, there, everywhere] = ["192.0.2.1:1", "192.0.2.2:1", "0.0.0.0:1"]
+  const distantList = `n1=${here},n2=${there}`
+  const secret = JoinSecret.make(Buffer.alloc(32, 1)).text
+  const invitation = Invitation.format(Endpoint.parse(there)!, "ab".repeat(32) as Pin, secret)
+
+  it.live.each<readonly [string, Flags]>([
+    ["BootstrapMissing", { secret }],
+    ["PeerAdvertiseMissing", { peerListen: everywhere }],
+    ["BootstrapListRefused", { bootstrap: `n1=${first},n2=${first}` }],
+    ["PeerListenNotListed", { bootstrap: list, peerListen: second }],
+    ["PeerAddressLocal", { bootstrap: `n1=${first},n2=${there}`, secret }],
+    ["BootstrapSecretMissing", { bootstrap: distantList }],
+    ["PeerListenMissing", { join: second }],
+    ["JoinOfItself", { join: first, peerListen: first }],
+    ["InvitationMissing", { join: there, peerListen: here }]
+  ])("are refused with %s", ([tag, flags]) =>
+    Effect.gen(function* () {
+      expect((yield* Effect.flip(planOf(flags, "nothing")))._tag).toBe(tag)
+    })
+  )
+
+  it.live.each<readonly [string, Flags]>([
+    ["advertise an address beside a wildcard", { peerListen: everywhere, peerAdvertise: here }],
+    [
+      "name its place in the list",
+      { bootstrap: `n2=${there},n1=${here}`, peerListen: here, secret }
+    ],
+    ["hold an invitation from another machine", { join: invitation, peerListen: here }]
+  ])("are accepted if they %s", ([, flags]) =>
+    Effect.gen(function* () {
+      expect((yield* planOf(flags, "nothing")).address.given).toEqual(Endpoint.parse(here))
+    })
+  )
+
+  it.live("yield a join key only from a valid secret", () =>
+    Effect.gen(function* () {
+      expect(yield* planOf({ bootstrap: list, secret }, "nothing")).toHaveProperty("joinKey")
+      expect(yield* planOf({ bootstrap: list, secret: "x" }, "nothing")).not.toHaveProperty(
+        "joinKey"
+      )
+    })
+  )
+})

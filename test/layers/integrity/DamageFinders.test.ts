@@ -9,10 +9,11 @@ import { RandomIds } from "../../../src/domain/names/RandomIds.ts"
 import type { StateReader } from "../../../src/domain/state/StateTransaction.ts"
 import { Counters } from "../../../src/domain/telemetry/Counters.ts"
 import { Audit } from "../../../src/services/cleanup/Audit.ts"
+import { EncryptionAdmin } from "../../../src/services/encryption/EncryptionAdmin.ts"
 import { Keystore } from "../../../src/services/encryption/Keystore.ts"
 import { StateStore } from "../../../src/services/storage/StateStore.ts"
 import { encrypted, flip } from "../../support/FlippedRows.ts"
-import { inTime } from "../../support/FrontedCluster.ts"
+import { inTime, until } from "../../support/FrontedCluster.ts"
 import { groupId } from "../../support/SealingRows.ts"
 
 const damage = new RecordCorrupted({ record: "kv", groupId, reason: "inconsistent" })
@@ -26,6 +27,17 @@ it.effect("an audit that finds an unreadable value marks the member as damaged",
     yield* inTime(cluster.on(leader, flip("kv", "b", 0)))
     expect((yield* audit).values.unreadableCount).toBe(1)
     expect([...marks]).toEqual([leader])
+  })
+)
+
+it.effect("a rewrite marks only the member whose copy of a value is damaged", () =>
+  Effect.gen(function* () {
+    const { cluster, followers, leader, marks } = yield* encrypted(12)
+    const { rewrite, rotateDek } = Context.get(cluster.services(leader), EncryptionAdmin)
+    yield* inTime(cluster.on(followers[0], flip("kv", "b")))
+    yield* inTime(Effect.andThen(rotateDek({ purpose: "storage" }), rewrite))
+    yield* until(() => Boolean(cluster.applier(followers[0]).resealing?.endedIndex))
+    expect([...marks]).toEqual([followers[0]])
   })
 )
 

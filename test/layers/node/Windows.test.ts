@@ -6,6 +6,7 @@ import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import { NodeName, Sealog } from "../../../src/index.ts"
 import * as KekProviderFile from "../../../src/layers/encryption/KekProviderFile.ts"
+import * as DataDirectoryLock from "../../../src/layers/storage/DataDirectoryLock.ts"
 import * as CommandInProcess from "../../support/CommandInProcess.ts"
 import { assertRefused, temporaryDirectory } from "../../support/ProcessSealog.ts"
 
@@ -43,5 +44,16 @@ it.live("an embedded node refuses to start on Windows, and suggests WSL 2", () =
     )
     expect((yield* Effect.flip(Layer.build(node))).message).toMatch(sentence)
     expect(existsSync(directory)).toBe(false)
+  })
+)
+
+it.live("the lock of a data directory is refused on Windows", () =>
+  Effect.gen(function* () {
+    const { directory } = yield* onWindows
+    const refusal = yield* Effect.flip(Layer.build(DataDirectoryLock.layer({ directory })))
+    expect([refusal.message, existsSync(directory)]).toEqual([
+      expect.stringMatching(sentence),
+      false
+    ])
   })
 )

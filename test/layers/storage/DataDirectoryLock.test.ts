@@ -123,9 +123,11 @@ describe("DataDirectoryLock", () => {
   it.live("is released when its process is killed", () =>
     Effect.gen(function* () {
       const directory = yield* temporaryDirectory
+      yield* opened(directory, Effect.void)
       const first = yield* holder(directory)
       expect(yield* first.answer).toBe("locked")
       const error = yield* Effect.flip(opened(directory, Effect.void))
+      expect(String(error)).not.toContain("another layer of this program")
       expect(error).toMatchObject({ _tag: "DataDirectoryLocked", directory })
       first.child.kill("SIGKILL")
       expect(yield* first.end).toBe("")

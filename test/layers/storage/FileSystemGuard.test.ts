@@ -1,5 +1,12 @@
 /** SPEC §17: tests the probes of the file system under a data directory, on real mounts where possible. */
-import { existsSync, mkdirSync, readdirSync, symlinkSync, writeFileSync } from "node:fs"
+import {
+  existsSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  symlinkSync,
+  writeFileSync
+} from "node:fs"
 import { join } from "node:path"
 import { describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
@@ -9,6 +16,7 @@ import * as NodeConfigLive from "../../../src/layers/node/NodeConfigLive.ts"
 import * as FileSystemGuard from "../../../src/layers/storage/FileSystemGuard.ts"
 import * as FreeSpaceMemory from "../../../src/layers/storage/FreeSpaceMemory.ts"
 import { DataDirectory } from "../../../src/services/storage/DataDirectory.ts"
+import * as FileSteps from "../../support/FileSteps.ts"
 import * as Mount from "../../support/Mount.ts"
 
 const temporaryDirectory = TemporaryDirectory.make("file-system")
@@ -58,6 +66,19 @@ describe("FileSystemGuard, which checks the data directory at a start,", () => {
         const gone = yield* Effect.flip(pathOf(join(directory, "none")))
         expect(gone).toMatchObject({ operation: "look at the file system" })
       })
+  )
+
+  it.live("syncs its test file after a write, and the directory after removing that file", () =>
+    Effect.gen(function* () {
+      const directory = yield* temporaryDirectory
+      const probe = join(directory, "PROBE")
+      const steps: Array<string> = []
+      yield* FileSteps.beforeEach(pathOf(directory), () => {
+        steps.push(existsSync(probe) ? readFileSync(probe, "utf8") : "removed")
+      })
+      // The steps are the file's sync, its removal, and the directory's sync.
+      expect(steps).toEqual(["durable?", "durable?", "removed"])
+    })
   )
 
   it.live("refuses a mount that ignores syncs", (context) =>
