@@ -1,16 +1,31 @@
-/** Runs the contract in `test/contracts/Audit.ts` against a node on LMDB and a node in memory. */
+/** Runs `test/contracts/Audit.ts` on LMDB and in memory, and audits what lies beside the log and state. */
 import { mkdirSync, mkdtempSync, rmSync } from "node:fs"
 import { tmpdir } from "node:os"
 import { join } from "node:path"
-import { afterAll } from "@effect/vitest"
+import { afterAll, describe, expect, it } from "@effect/vitest"
+import * as Context from "effect/Context"
+import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Logger from "effect/Logger"
 import * as DiskScan from "../../../scripts/processes/DiskScan.ts"
-import type { NodeName, StateGeneration } from "../../../src/domain/Ids.ts"
+import type { LogIndex, NodeName, StateGeneration } from "../../../src/domain/Ids.ts"
+import * as Level from "../../../src/domain/level/Level.ts"
+import type { StateReader } from "../../../src/domain/state/StateTransaction.ts"
+import * as AuditLive from "../../../src/layers/cleanup/AuditLive.ts"
 import { MemoryDisk } from "../../../src/layers/storage/MemoryDisk.ts"
+import { Audit } from "../../../src/services/cleanup/Audit.ts"
+import { Purger } from "../../../src/services/cleanup/Purger.ts"
+import { SharedLead } from "../../../src/services/database-log/SharedLead.ts"
+import { EncryptionAdmin } from "../../../src/services/encryption/EncryptionAdmin.ts"
+import { NodeIdentity } from "../../../src/services/storage/NodeIdentity.ts"
+import { RaftLogStore } from "../../../src/services/storage/RaftLogStore.ts"
+import { StateStore } from "../../../src/services/storage/StateStore.ts"
 import * as Contract from "../../contracts/Audit.ts"
+import { encrypted } from "../../support/FlippedRows.ts"
+import { elected, inTime, until } from "../../support/FrontedCluster.ts"
 import { lmdbNode } from "../../support/LmdbNode.ts"
 import { kek, memoryNode } from "../../support/MemoryNode.ts"
+import { cutOver, enableStorage, put, ready } from "../../support/NodeCalls.ts"
 
 const root = mkdtempSync(join(tmpdir(), "sealog-audit-"))
 let directoryCount = 0
@@ -53,4 +68,131 @@ Contract.suite("memory", () => {
       return "state/7"
     }
   }
+})
+
+/** Builds another audit inside an open node, so that a test can replace a service first. */
+const audit = Effect.provide(
+  Audit.use(({ read }) => read),
+  Layer.fresh(AuditLive.layer)
+)
+
+const ofNewFiles = <A, E, R>(effect: Effect.Effect<A, E, R>) => {
+  const writtenAnew = () => 1_000 as LogIndex
+  return effect.pipe(
+    Effect.updateService(RaftLogStore, (log) => ({ ...log, writtenAnew })),
+    Effect.updateService(StateStore, (store) => ({ ...store, writtenAnew }))
+  )
+}
+
+/** Lets the audit read the rows of the history through `change`. */
+const withHistory = (
+  change: (rows: ReturnType<StateReader["range"]>) => ReturnType<StateReader["range"]>
+) =>
+  Effect.updateService(audit, StateStore, (store) => ({
+    ...store,
+    snapshot: Effect.map(store.snapshot, ({ reader, ...view }) => ({
+      ...view,
+      reader: {
+        get: (table, key) => reader.get(table, key),
+        range: (table, options) =>
+          table === "history" ? change(reader.range(table, options)) : reader.range(table, options)
+      } satisfies StateReader
+    }))
+  }))
+
+describe("the audit of a member", () => {
+  it.effect("counts what a database or a begun move may hold as part of the log", () =>
+    Effect.gen(function* () {
+      yield* ready
+      yield* enableStorage
+      const { cutoverIndex } = yield* cutOver
+      yield* (yield* StateStore).flush
+      yield* (yield* RaftLogStore).compact({ through: cutoverIndex, cutover: cutoverIndex })
+      const auditOf = (contents: Effect.Success<SharedLead["Service"]["contents"]>) =>
+        Effect.provideService(audit, SharedLead, {
+          contents: Effect.succeed(contents)
+        } as SharedLead["Service"])
+      const clean = { firstIndex: 1_000 as LogIndex, snapshot: undefined, leftoverPieceCount: 0 }
+      const cases = [
+        clean,
+        { ...clean, leftoverPieceCount: 1 },
+        { ...clean, firstIndex: 1 as LogIndex },
+        "abandoned",
+        "unfinished"
+      ] as const
+      const audits = yield* ofNewFiles(Effect.forEach(cases, auditOf))
+      expect(audits.map(({ logMayKeep }) => logMayKeep)).toEqual([
+        undefined,
+        "holdsClear",
+        "writtenAnewTooEarly",
+        undefined,
+        "holdsClear"
+      ])
+      expect((yield* auditOf(clean)).logMayKeep).toBe("notWrittenAnew")
+      expect(
+        Object.keys(yield* audit).filter((key) => ["begunMove", "database", "oldest"].includes(key))
+      ).toEqual([])
+    }).pipe(Effect.provide(memoryNode({ disk: new MemoryDisk() })))
+  )
+
+  it.effect.each([
+    [Level.sealedNames - 1, undefined],
+    [Level.sealedNames, "holdsClear"]
+  ] as const)(
+    "counts plaintext names against a rewritten state file only if they can be sealed: level %i",
+    ([level, stateMayKeep]) =>
+      Effect.gen(function* () {
+        const { at, cluster, leader } = yield* elected({ level })
+        yield* inTime(at(leader, Effect.andThen(put("k", "in clear"), enableStorage)))
+        yield* inTime(Context.get(cluster.services(leader), EncryptionAdmin).rewrite)
+        yield* until(() => Boolean(cluster.applier(leader).resealing?.endedIndex))
+        const found = yield* inTime(cluster.on(leader, ofNewFiles(audit)))
+        expect(found.names?.clearCount).toBe(1)
+        expect(found.stateMayKeep).toBe(stateMayKeep)
+        expect("stateMayKeep" in found).toBe(stateMayKeep !== undefined)
+      })
+  )
+
+  it.effect("reports the oldest revision of the history during a purge", () =>
+    Effect.gen(function* () {
+      const { cluster, leader } = yield* encrypted(Level.purge)
+      yield* inTime(Context.get(cluster.services(leader), Purger).begin(60_000))
+      const audits = [
+        audit,
+        withHistory(() => []),
+        withHistory((rows) => rows.map((row) => ({ ...row, damage: "head" })))
+      ]
+      const found = yield* inTime(cluster.on(leader, Effect.all(audits)))
+      expect(found.map(({ oldest }) => oldest && (oldest.historyRevision ?? "none"))).toEqual([
+        1,
+        "none",
+        0
+      ])
+    })
+  )
+
+  it.effect.each([
+    [Level.sealedNodeKeys, true, [true, false], { isSealed: true, isSealable: true }],
+    [Level.sealedNodeKeys, true, [false, true], { isSealed: true, isSealable: true }],
+    [
+      Level.sealedNodeKeys,
+      false,
+      [undefined, false],
+      { isSealed: false, isSealable: true, isUnreadable: true }
+    ],
+    [Level.sealedNodeKeys - 1, true, [true, false], { isSealed: false, isSealable: false }]
+  ] as const)(
+    "waits for NODE-KEY only while it is due to be sealed: level %i, encrypted %s, plaintext %j",
+    ([level, isEncrypted, [first, later], nodeKey]) =>
+      Effect.gen(function* () {
+        const { at, cluster, leader } = yield* elected({ level })
+        if (isEncrypted) yield* inTime(at(leader, enableStorage))
+        let readCount = 0
+        const sealing = { isPlaintext: () => (readCount++ === 0 ? first : later) }
+        const withKey = Effect.provideService(audit, NodeIdentity, {
+          sealing
+        } as NodeIdentity["Service"])
+        expect((yield* inTime(cluster.on(leader, withKey))).nodeKey).toEqual(nodeKey)
+      })
+  )
 })

@@ -15,3 +15,11 @@ it.effect(
       expect(message).toMatch(/^the node at n1:7070 runs an earlier release/)
     })
 )
+
+it.effect("an encryption audit keeps any other failure of the request", () =>
+  Effect.gen(function* () {
+    const died = new RequestDied({ endpoint: "n1:7070", cause: "a bug" })
+    const client = { clusterAudit: Effect.fail(died) } as unknown as Client
+    expect(yield* Effect.flip(EncryptionAudit.run(client))).toBe(died)
+  })
+)

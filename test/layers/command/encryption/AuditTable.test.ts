@@ -3,9 +3,9 @@ import { describe, expect, it } from "vitest"
 import type { AuditedMember, ClusterAudit } from "../../../../src/domain/api/AuditApi.ts"
 import * as FileHistory from "../../../../src/domain/audit/FileHistory.ts"
 import type { MemberAudit } from "../../../../src/domain/audit/MemberAudit.ts"
-import type { KeyId } from "../../../../src/domain/Ids.ts"
+import type { KeyId, LogIndex } from "../../../../src/domain/Ids.ts"
 import * as AuditTable from "../../../../src/layers/command/encryption/AuditTable.ts"
-import { isClean } from "../../../../src/layers/operations/EncryptionAudit.ts"
+import { isClean, notesOf, reasonsOf } from "../../../../src/layers/operations/EncryptionAudit.ts"
 
 const none = { clearCount: 0, unreadableCount: 0, sealed: [] }
 const clean = {
@@ -117,6 +117,49 @@ describe("the report of `sealog encryption audit`", () => {
       expect(told(cluster)).toMatch(sentence)
     }
   )
+
+  const some = { ...none, clearCount: 1 }
+  const never = { storageEnvelopeIndex: 0 as LogIndex, cutoverIndex: 0 as LogIndex }
+  const nodeKey = { isSealed: false, isSealable: true }
+
+  it.each<readonly [string, Partial<MemberAudit>]>([
+    ["log entries are plaintext, because", { ...never, entries: some }],
+    ["log entries up to the cutover at index 12", { entries: some }],
+    ["values are plaintext, and so are", { ...never, values: some }],
+    ["the names of keys are plaintext, because", { ...never, names: some, sealsNames: true }],
+    ["the private key in NODE-KEY is plaintext, because", { ...never, nodeKey }],
+    [
+      "the snapshot in the database is not encrypted",
+      { database: { snapshot: "plaintext", leftoverPieceCount: 0 } }
+    ],
+    [
+      "the snapshot in the database is older",
+      { database: { snapshot: "outdated", leftoverPieceCount: 0 } }
+    ],
+    ["the database has the rows of an unfinished move", { begunMove: "unfinished" }],
+    ["a move of the log has begun", { begunMove: "unanswered" }]
+  ])("gives the one reason that fits: %s", (reason, found) => {
+    expect(reasonsOf(clusterOf(member("n1", found)))).toEqual([
+      expect.stringContaining(`n1: ${reason}`)
+    ])
+  })
+
+  it("does not say that a silent member lags behind", () => {
+    const cluster = clusterOf(member("n1", { sealsNames: true }), silent("n2"))
+    expect(reasonsOf(cluster)).toEqual([expect.stringContaining("n2: not audited")])
+  })
+
+  it("lists what stays plaintext by design, and the database's copies if there is a database", () => {
+    const notes = (found: Partial<MemberAudit>) => notesOf(clusterOf(member("n1", found)))
+    const withKey = (isSealed: boolean) => notes({ nodeKey: { isSealed, isSealable: false } })
+    expect(notes({ sealsNames: true }).clearByDesign).not.toContain("key names")
+    expect(withKey(false).clearByDesign).toContain("NODE-KEY")
+    expect(withKey(true).clearByDesign).not.toContain("NODE-KEY")
+    const database = { snapshot: "sealed", leftoverPieceCount: 0 } as const
+    for (const found of [{ database }, { begunMove: "abandoned" }] as const) {
+      expect(notes(found).outOfReach).toContain("write-ahead log")
+    }
+  })
 
   it.each(FileHistory.reasons)(
     "explains why a log or state file might still hold old plaintext: %s",
