@@ -42,7 +42,7 @@ export class DataDirectoryLocked extends ReadableError.WithSchema<DataDirectoryL
 }
 
 const adviceOnOwner = (directory: string): string =>
-  `check the owner and the mode of that path and of its parents. Run the command as the owner, or give all files to the node's user with "chown -R NODE_USER ${directory}"`
+  `check the owner and the mode of that path and of its parents. Run the command as the owner, or give all files to the node's user with "chown -R NODE_USER ${directory}", after creating it if it is missing`
 
 /** The data directory cannot be opened or used. */
 export class DataDirectoryFailure extends ReadableError.WithSchema<DataDirectoryFailure>()(

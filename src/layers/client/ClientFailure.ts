@@ -50,5 +50,5 @@ export const ofQuestion = <F extends Failure>(
   failure: F
 ): Exclude<F, TransportFailure | LeaderLost> | NotLeader =>
   isUnsent(failure) || isLost(failure) || failure instanceof LeaderLost
-    ? notLeader(failure.message)
+    ? notLeader(causeOf(failure))
     : (failure as Exclude<F, TransportFailure | LeaderLost>)

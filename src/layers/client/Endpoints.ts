@@ -221,6 +221,7 @@ const makeConnections = Effect.fnUntraced(function* (
 function combineFailures(failures: ReadonlyArray<EndpointUnreachable>): EndpointUnreachable {
   const [first, ...others] = failures
   invariant(first !== undefined, "a client has at least one endpoint")
+  if (failures.some(({ cause }) => cause === closedClient)) return clientClosed
   if (others.length === 0) return first
   return new EndpointUnreachable({
     endpoint: failures.map(({ endpoint }) => endpoint).join(", "),

@@ -26,6 +26,12 @@ describe("a connection failure, as a client reports it", () => {
     for (const failure of ofTheWay) expect(ClientFailure.ofQuestion(failure)._tag).toBe("NotLeader")
   })
 
+  it("gives a read no advice about a write", () => {
+    const { message } = ClientFailure.ofQuestion(new Errors.ConnectionLost(at))
+    expect(message).toContain("ended before the response arrived")
+    expect(message).not.toContain("may or may not")
+  })
+
   it("keeps the message of EndpointUnreachable, instead of saying that the unreachable node is not the leader", () => {
     const failure = new Errors.EndpointUnreachable(at)
     expect(ClientFailure.ofWrite(failure).message).toBe(failure.message)

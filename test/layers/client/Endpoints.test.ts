@@ -10,6 +10,7 @@ import * as PlainClient from "../../../scripts/processes/PlainClient.ts"
 import { ConnectionLost, EndpointUnreachable } from "../../../src/domain/api/Errors.ts"
 import { CutoverInFlight } from "../../../src/domain/encryption/Errors.ts"
 import { NotLeader, ProposalTimedOut } from "../../../src/domain/engine/Errors.ts"
+import * as Endpoints from "../../../src/layers/client/Endpoints.ts"
 import type * as Stub from "../../support/ProcessStubServices.ts"
 import { proxy, serve } from "../../support/StubNode.ts"
 
@@ -34,6 +35,21 @@ const gone = Effect.gen(function* () {
 })
 
 describe("a client with a list of node endpoints", () => {
+  it.live("names only its close, if it closes while it looks for a node", () =>
+    Effect.gen(function* () {
+      const scope = yield* Scope.make()
+      const endpoints = [yield* gone, yield* gone]
+      // The first attempt closes the client, so the attempts fail for different reasons.
+      const open = (endpoint: string) =>
+        Effect.andThen(
+          Effect.forkDetach(Scope.close(scope, Exit.void), { startImmediately: true }),
+          Effect.fail(new EndpointUnreachable({ endpoint, cause: "cut" }))
+        )
+      const failure = yield* Effect.flip(Scope.provide(Endpoints.make(endpoints, { open }), scope))
+      assert.strictEqual(failure.message, Endpoints.clientClosed.message)
+    })
+  )
+
   it.live(
     "connects to the first node that answers, and fails with EndpointUnreachable if no node answers",
     () =>

@@ -89,7 +89,13 @@ describe.each<[string, Layer.Layer<KvStore | Watch, unknown>]>([
       for (const revision of [Number.NaN, -1, 1.5] as Array<Revision>) {
         expect(yield* Effect.flip(list({ revision }))).toMatchObject({ _tag: "RevisionOutOfRange" })
       }
-      for (const input of ["a", { since: 2 }, { reverse: true }, { span: {} }]) {
+      for (const input of [
+        "a",
+        { since: 2 },
+        { reverse: true },
+        { span: {} },
+        { key: undefined }
+      ]) {
         const run = Stream.runDrain(Kv.pastChanges(input as never))
         expect(yield* Effect.catchDefect(run, Effect.succeed)).toBeInstanceOf(TypeError)
       }
