@@ -20,11 +20,14 @@ export interface Write {
 const isWrite = (statement: string): boolean =>
   /\b(INSERT INTO|DELETE FROM|UPDATE \w+ AS)\b/.test(statement)
 
+/** These change no log, and no node sends the seat's. `SeatSql.test.ts` delivers their late copies. */
+const others = ["setFormat", "claimSeat", "keepSeat"]
+
 /** The statements that change a log. A new statement joins this list by itself. */
 export const writesOf = (prefix: string): ReadonlyMap<string, Kind> =>
   new Map(
     Object.entries(Statements.make(prefix)).flatMap(([kind, statement]) =>
-      typeof statement === "string" && isWrite(statement) && kind !== "setFormat"
+      typeof statement === "string" && isWrite(statement) && !others.includes(kind)
         ? [[statement, kind as Kind] as const]
         : []
     )
