@@ -84,7 +84,7 @@ export const make = Effect.fnUntraced(function* (options: Options) {
   return {
     health,
     /**
-     * Opens the metrics port, at most once. `Serve` runs this effect after the startup checks, or earlier if
+     * Opens the metrics port, at most once. `Opening` runs this after the startup checks, or earlier if
      * the node has to wait for its cluster. The port stays open until the client socket has closed, so that
      * the shutdown can still be monitored.
      */
