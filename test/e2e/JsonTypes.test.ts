@@ -11,6 +11,7 @@ import { assert, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import { keptPorts } from "../../scripts/processes/KeptPort.ts"
 import { serveArguments } from "../../scripts/processes/NodeProcess.ts"
+import * as Postgres from "../../scripts/processes/Postgres.ts"
 import * as AdminApi from "../../src/domain/api/AdminApi.ts"
 import { MemberStatus } from "../../src/domain/api/MemberApi.ts"
 import * as Consumer from "../package/Consumer.ts"
@@ -176,6 +177,15 @@ const sampleStoppedNode = Effect.fnUntraced(function* ({ run }: Samples) {
   yield* run("SecretGenerate", "secret generate --out $/secret")
 })
 
+const sampleMove = Effect.fnUntraced(function* ({ run, statements }: Samples) {
+  if (Postgres.missing !== undefined) {
+    process.stderr.write(`the type LogMove is not checked: ${Postgres.missing}\n`)
+    return void statements.push("export type Unchecked = LogMove")
+  }
+  const url = yield* Postgres.start({ hasStandby: false })
+  yield* run("LogMove", `log move --data-dir $/restored --kek-file $/kek --database ${url}`)
+}, Effect.scoped)
+
 const compile = (directory: string, statements: ReadonlyArray<string>) => {
   const compilerOptions = {
     ...Consumer.strict,
@@ -210,6 +220,7 @@ it.live("the output of --json has the types that the reference gives", () =>
     yield* sampleSnapshots(samples)
     yield* Process.stop(node, "SIGTERM")
     yield* sampleStoppedNode(samples)
+    yield* sampleMove(samples)
 
     const { code, stderr, stdout } = yield* compile(directory, [
       ...fieldChecks,

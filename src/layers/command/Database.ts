@@ -114,7 +114,7 @@ const cures = {
 
 const passwordIn = (path: string): Effect.Effect<Redacted.Redacted, DatabaseRefused> =>
   SecretFile.read(path, passwordBytesMax, (bytes) => {
-    const password = /^\ufeff?(.+)[\r\n]*$/.exec(bytes.toString())?.[1]
+    const password = /^\ufeff?(.+)([\r\n]\s*)?$/.exec(bytes.toString())?.[1]
     return password === undefined || password.includes("\0") || bytes.length > passwordBytesMax
       ? Result.fail({ reason: "notOneLine" as const })
       : Result.succeed(Redacted.make(password))
