@@ -10,6 +10,7 @@ import { spawn } from "node:child_process"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Result from "effect/Result"
+import * as ErrorCode from "../../domain/ErrorCode.ts"
 import { KeyEncryptionKey } from "../../domain/encryption/DataKey.ts"
 import { KekUnavailable } from "../../domain/encryption/Errors.ts"
 import * as KekContent from "../../domain/encryption/KekContent.ts"
@@ -47,28 +48,36 @@ const runCommand = ({
   Effect.callback((resume) => {
     const content = Buffer.allocUnsafeSlow(KekContent.bytesMax + 1)
     let length = 0
-    // The command gets its own process group, so that killing the group also kills the shell's children.
-    const child = spawn("/bin/sh", ["-c", command], {
-      stdio: ["ignore", "pipe", "inherit"],
-      detached: true,
-      env: environment
-    })
-    const kill = () => {
-      if (child.pid !== undefined && child.exitCode === null) killGroup(child.pid)
-    }
     const fail = (detail: string, isTemporary: boolean) => {
       content.fill(0)
       resume(Effect.fail({ reason: "unreachable", detail, isTemporary }))
     }
+    const failToStart = (error: unknown): void =>
+      fail(`/bin/sh cannot be started (${ErrorCode.of(error)})`, false)
+    // The command gets its own process group, so that killing the group also kills the shell's children.
+    const start = Result.try(() =>
+      spawn("/bin/sh", ["-c", command], {
+        stdio: ["ignore", "pipe", "inherit"],
+        detached: true,
+        env: environment
+      })
+    )
+    // Node throws some failures of a start. It emits the others later, from a child that may have no pipe.
+    if (Result.isFailure(start)) return failToStart(start.failure)
+    const child = start.success.once("error", failToStart)
+    const { pid } = child
+    if (pid === undefined) return
+    // The shell may have exited, while a process that it started still holds the pipe.
+    const kill = (): void => {
+      child.stdout.destroy()
+      killGroup(pid)
+    }
     child.stdout.on("data", (piece: Buffer) => {
       length += piece.copy(content, length)
       piece.fill(0)
-      if (length < content.length) return
       // The output is too long for a KEK, and might never end.
-      child.stdout.destroy()
-      kill()
+      if (length === content.length) kill()
     })
-    child.once("error", ({ message }) => fail(message, false))
     child.once("close", (code, signal) => {
       if (code === 0 || length === content.length)
         resume(Effect.succeed(content.subarray(0, length)))
