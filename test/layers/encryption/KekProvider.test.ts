@@ -2,17 +2,27 @@
 import { execFileSync } from "node:child_process"
 import { chmodSync, mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from "node:fs"
 import { tmpdir } from "node:os"
-import { join } from "node:path"
+import { join, relative } from "node:path"
 import { inspect } from "node:util"
 import { afterAll, describe, expect, it } from "@effect/vitest"
+import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
+import type * as Layer from "effect/Layer"
 import * as Logger from "effect/Logger"
+import * as Redacted from "effect/Redacted"
+import { afterEach, vi } from "vitest"
 import { KeyEncryptionKey } from "../../../src/domain/encryption/DataKey.ts"
+import * as KekProviderCommand from "../../../src/layers/encryption/KekProviderCommand.ts"
+import * as KekProviderEnvironment from "../../../src/layers/encryption/KekProviderEnvironment.ts"
 import * as KekProviderFile from "../../../src/layers/encryption/KekProviderFile.ts"
+import * as KekProviderMemory from "../../../src/layers/encryption/KekProviderMemory.ts"
 import * as KekProviderNone from "../../../src/layers/encryption/KekProviderNone.ts"
+import * as FileWatch from "../../../src/layers/runtime/FileWatch.ts"
+import { WatchMillis } from "../../../src/layers/runtime/Periodic.ts"
 import { KekProvider } from "../../../src/services/encryption/KekProvider.ts"
 import { LogLines } from "../../support/LogLines.ts"
 import { seededNumbers } from "../../support/SeededNumbers.ts"
+import { until } from "../../support/Sockets.ts"
 
 const root = mkdtempSync(join(tmpdir(), "sealog-kek-"))
 afterAll(() => rmSync(root, { recursive: true }))
@@ -156,7 +166,10 @@ describe("KekProviderFile (SPEC §4)", () => {
       execFileSync("mkfifo", [pipe])
       chmodSync(pipe, 0o600)
       for (const path of [directory, pipe]) {
-        expect(yield* Effect.flip(load(path))).toMatchObject({ reason: "unreadable" })
+        expect(yield* Effect.flip(load(path))).toMatchObject({
+          reason: "unreadable",
+          detail: "not a regular file"
+        })
       }
     })
   )
@@ -184,5 +197,120 @@ describe("KekProviderNone (SPEC §4)", () => {
       expect(yield* provider.load).toBeUndefined()
       expect(provider.source).toBe("--kek-file")
     }).pipe(Effect.provide(KekProviderNone.layer))
+  )
+})
+
+describe("a KEK provider (SPEC §4)", () => {
+  afterEach(() => vi.restoreAllMocks())
+  const loadFrom = (layer: Layer.Layer<KekProvider>) =>
+    Effect.provide(
+      KekProvider.use(({ load }) => load),
+      layer
+    )
+  const printing = (rest: string) => (text: string) =>
+    KekProviderCommand.layer({ command: `echo ${text}; ${rest}` })
+
+  /** Collects the buffers into which a provider reads, and those that a command's pipe delivers. */
+  const watchBuffers = () => {
+    const allocations = vi.spyOn(Buffer, "allocUnsafeSlow").mock
+    const copies = vi.spyOn(Buffer.prototype, "copy").mock
+    return (): Array<Buffer> => [
+      ...allocations.results.map(({ value }) => value),
+      ...copies.contexts
+    ]
+  }
+
+  it.live.each([
+    {
+      source: "a file",
+      layerOf: (text: string) => KekProviderFile.layer({ path: kekFile(Buffer.from(text)) })
+    },
+    {
+      source: "a variable",
+      layerOf: (text: string) =>
+        KekProviderEnvironment.layer({ variable: "KEK", environment: { KEK: text } })
+    },
+    {
+      source: "memory",
+      layerOf: (text: string) => KekProviderMemory.layer({ bytes: Redacted.make(text) })
+    },
+    { source: "a command", layerOf: printing("exit 0") },
+    { source: "a command that fails", layerOf: printing("exit 1") }
+  ])("zeroes its buffers after it has read from $source", ({ layerOf }) =>
+    Effect.gen(function* () {
+      const text = bytesOf(32).toString("hex")
+      const layer = layerOf(text)
+      const buffers = watchBuffers()
+      yield* Effect.ignore(loadFrom(layer))
+      expect(buffers()).not.toEqual([])
+      expect(buffers().filter((buffer) => buffer.includes(text))).toEqual([])
+    })
+  )
+
+  it.live("zeroes its buffers if it is interrupted after a command has printed the KEK", () =>
+    Effect.gen(function* () {
+      const text = bytesOf(32).toString("hex")
+      const buffers = watchBuffers()
+      const isHeld = () => buffers().some((buffer) => buffer.includes(text))
+      yield* Effect.raceFirst(loadFrom(printing("sleep 1000")(text)), until(isHeld))
+      expect(isHeld()).toBe(false)
+    })
+  )
+
+  it.live("does not quote a KEK that was passed as the name of its variable", () =>
+    Effect.gen(function* () {
+      const content = bytesOf(32)
+      const layer = KekProviderEnvironment.layer({
+        variable: content.toString("hex"),
+        environment: {}
+      })
+      expectNoneOf(content, shownOf(yield* Effect.flip(loadFrom(layer))))
+    })
+  )
+
+  it.live("keeps an absolute path when the working directory changes", () =>
+    Effect.gen(function* () {
+      const provider = yield* Effect.provide(
+        KekProvider,
+        KekProviderFile.layer({ path: kekFile(bytesOf(32)) })
+      )
+      vi.spyOn(process, "cwd").mockReturnValue(root)
+      expect(yield* provider.load).toBeInstanceOf(KeyEncryptionKey)
+    })
+  )
+
+  it.live("reads a relative path even if the working directory's own path cannot be used", () =>
+    Effect.gen(function* () {
+      const path = relative(process.cwd(), kekFile(bytesOf(32)))
+      vi.spyOn(process, "cwd").mockReturnValue(join(root, "closed"))
+      expect(yield* load(path)).toBeInstanceOf(KeyEncryptionKey)
+    })
+  )
+
+  it.live(
+    "does not share a periodic read with another file, if `..` follows a link in its path",
+    () =>
+      Effect.gen(function* () {
+        const contents = [bytesOf(32), bytesOf(32)]
+        mkdirSync(join(root, "outer/inner"), { recursive: true })
+        symlinkSync("outer/inner", join(root, "link"))
+        const peekAt = Effect.fnUntraced(
+          function* (path: string, at: number) {
+            writeFileSync(path, contents[at]!, { mode: 0o600 })
+            const { peek } = yield* Effect.provide(KekProvider, KekProviderFile.layer({ path }))
+            const reading = yield* Deferred.make<Buffer>()
+            const look = Effect.map(Effect.orDie(peek!), ({ kek }) => kek.material.export())
+            yield* FileWatch.fork(
+              "test",
+              () => {},
+              () => Deferred.complete(reading, look)
+            )
+            return reading
+          },
+          Effect.provideService(WatchMillis, 20)
+        )
+        const readings = yield* Effect.forEach([`${root}/same`, `${root}/link/../same`], peekAt)
+        expect(yield* Effect.forEach(readings, Deferred.await)).toEqual(contents)
+      })
   )
 })

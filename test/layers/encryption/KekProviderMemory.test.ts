@@ -89,3 +89,9 @@ it.live("`KekProviderFile.layerConfig` reads the path of the KEK file from Effec
     expect(failure).toMatchObject({ _tag: "KekUnavailable", source: "file /nowhere/kek" })
   })
 })
+
+it.effect("a program without type checking can pass the KEK as an array of numbers", () =>
+  Effect.gen(function* () {
+    expect(yield* load(KekProviderMemory.layer({ bytes: [...bytes] as never }))).toEqual(bytes)
+  })
+)

@@ -6,11 +6,13 @@
 import { execFileSync } from "node:child_process"
 import { existsSync } from "node:fs"
 import { mkdir, mkdtemp, rm, writeFile } from "node:fs/promises"
-import { createRequire } from "node:module"
+import { createRequire, Module } from "node:module"
 import { tmpdir } from "node:os"
 import { join } from "node:path"
 import { afterAll, beforeAll, describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
+import { afterEach, vi } from "vitest"
+import * as TemporaryDirectory from "../../../scripts/processes/TemporaryDirectory.ts"
 import type { Pkcs11Key } from "../../../src/domain/encryption/Pkcs11Uri.ts"
 import * as KekProviderPkcs11 from "../../../src/layers/encryption/KekProviderPkcs11.ts"
 import * as Pkcs11Token from "../../../src/layers/encryption/Pkcs11Token.ts"
@@ -110,6 +112,84 @@ describe("the KEK from a PKCS#11 token", () => {
         expect(failure.message).toMatch(detail)
         expect(failure.isTemporary === true).toBe("token" in change)
       }
+    })
+  )
+})
+
+describe("a PKCS#11 token that the test controls", () => {
+  afterEach(() => vi.restoreAllMocks())
+  const key: Pkcs11Key = { module: "stub.so", token: undefined, object: "kek", pinFile: undefined }
+  const throwing = (message: string) => () => {
+    throw new Error(message)
+  }
+
+  /** Replaces `pkcs11js`. Each constant is its own name, and any other method does nothing. */
+  const stub = (methods: object) => {
+    const answers = {
+      C_GetSlotList: () => ["slot"],
+      C_FindObjects: () => ["key"],
+      C_Sign: () => Buffer.alloc(32, 7),
+      ...methods
+    }
+    function PKCS11() {
+      return new Proxy(answers, { get: (own, name) => Reflect.get(own, name) ?? (() => {}) })
+    }
+    const binding = new Proxy({}, { get: (_, name) => (name === "PKCS11" ? PKCS11 : name) })
+    vi.spyOn(Module.prototype, "require").mockReturnValue(binding)
+  }
+
+  it.effect("needs neither a label nor a PIN, and keeps no copy of the KEK in its buffer", () =>
+    Effect.gen(function* () {
+      const signature = Buffer.alloc(32, 7)
+      stub({ C_Login: throwing("CKR_PIN_INCORRECT"), C_Sign: () => signature })
+      expect(yield* Pkcs11Token.kekOf(key)).toEqual(new Uint8Array(32).fill(7))
+      expect(signature).toEqual(Buffer.alloc(32))
+    })
+  )
+
+  it.effect("is refused if two of its keys have the label", () =>
+    Effect.gen(function* () {
+      stub({ C_FindObjects: () => ["one", "other"] })
+      expect((yield* Effect.flip(Pkcs11Token.kekOf(key))).detail).toContain("more than one key")
+    })
+  )
+
+  it.effect("may be tried again after a device error, unless the error came from the login", () =>
+    Effect.gen(function* () {
+      const pinFile = join(yield* TemporaryDirectory.make("pin"), "pin")
+      yield* Effect.promise(() => writeFile(pinFile, "1234", { mode: 0o600 }))
+      for (const method of ["C_OpenSession", "C_Login", "C_Sign"]) {
+        stub({ [method]: throwing("CKR_DEVICE_ERROR") })
+        const { isTemporary } = yield* Effect.flip(Pkcs11Token.kekOf({ ...key, pinFile }))
+        expect(isTemporary, method).toBe(method !== "C_Login")
+      }
+    })
+  )
+
+  it.effect("is asked for a key that needs the PIN, and that cannot be read or exported", () =>
+    Effect.gen(function* () {
+      const generateKey = vi.fn()
+      stub({ C_FindObjects: () => [], C_GenerateKey: generateKey })
+      yield* Pkcs11Token.generate(key)
+      expect(generateKey.mock.lastCall?.[2]).toEqual(
+        expect.arrayContaining([
+          { type: "CKA_PRIVATE", value: true },
+          { type: "CKA_SENSITIVE", value: true },
+          { type: "CKA_EXTRACTABLE", value: false }
+        ])
+      )
+    })
+  )
+
+  it.effect.each([
+    ["pkcs11js", "is not installed"],
+    ["./build/Release/pkcs11.node", "npm rebuild pkcs11js"]
+  ] as const)("is refused with advice if %s is missing", ([name, advice]) =>
+    Effect.gen(function* () {
+      vi.spyOn(Module.prototype, "require").mockImplementation(
+        throwing(`Cannot find module '${name}'`)
+      )
+      expect((yield* Effect.flip(Pkcs11Token.kekOf(key))).detail).toContain(advice)
     })
   )
 })

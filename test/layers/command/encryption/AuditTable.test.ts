@@ -4,6 +4,7 @@ import type { AuditedMember, ClusterAudit } from "../../../../src/domain/api/Aud
 import * as FileHistory from "../../../../src/domain/audit/FileHistory.ts"
 import type { MemberAudit } from "../../../../src/domain/audit/MemberAudit.ts"
 import type { KeyId, LogIndex } from "../../../../src/domain/Ids.ts"
+import * as Audit from "../../../../src/layers/command/encryption/Audit.ts"
 import * as AuditTable from "../../../../src/layers/command/encryption/AuditTable.ts"
 import { isClean, notesOf, reasonsOf } from "../../../../src/layers/operations/EncryptionAudit.ts"
 
@@ -181,3 +182,15 @@ function silent(nodeName: string) {
   const unanswered = { reason: "ConnectionLost", message: "gone" }
   return { nodeName, role: "voter", unanswered } as AuditedMember
 }
+
+it("the audit's JSON calls a member clean only if the member has answered and has no plaintext", () => {
+  const cluster = clusterOf(
+    member("n1", { atMillis: 0 }),
+    member("n2", { atMillis: 0, values: { ...none, clearCount: 1 } }),
+    { nodeName: "n3", role: "voter" } as AuditedMember
+  )
+  expect(Audit.answerOf(cluster).json).toMatchObject({
+    isClean: false,
+    members: [{ isClean: true }, { isClean: false }, { isClean: false }]
+  })
+})

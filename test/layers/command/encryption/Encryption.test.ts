@@ -56,3 +56,12 @@ describe("`sealog encryption retire-dek`", () => {
       })
   )
 })
+
+it.live("`sealog encryption audit` exits with 1 while plaintext is left", () =>
+  Effect.gen(function* () {
+    const { address } = yield* clusterWithKeys
+    const audit = yield* Process.sealog("encryption", "audit", "--json", "--endpoint", address)
+    expect(audit.code).toBe(1)
+    expect(JSON.parse(audit.stdout)).toMatchObject({ isClean: false })
+  })
+)
