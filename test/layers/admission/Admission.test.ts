@@ -1,5 +1,8 @@
 /** Founding a cluster and joining one, over real sockets (SPEC §3, §15). */
+
+import { connect } from "node:net"
 import { describe, expect, it } from "@effect/vitest"
+import * as Clock from "effect/Clock"
 import * as Context from "effect/Context"
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
@@ -11,6 +14,7 @@ import { type ClusterId, type MemberId, NodeName } from "../../../src/domain/Ids
 import type * as AdmissionAnswer from "../../../src/domain/peer/AdmissionAnswer.ts"
 import * as BootstrapList from "../../../src/domain/peer/BootstrapList.ts"
 import type { Introduction } from "../../../src/domain/peer/Introduction.ts"
+import { version } from "../../../src/domain/Version.ts"
 import * as AdmissionBootstrap from "../../../src/layers/admission/AdmissionBootstrap.ts"
 import * as AdmissionJoin from "../../../src/layers/admission/AdmissionJoin.ts"
 import * as KeystoreLive from "../../../src/layers/encryption/KeystoreLive.ts"
@@ -21,6 +25,7 @@ import * as PeerListener from "../../../src/layers/peer/Listener.ts"
 import * as MemberChallengeSocket from "../../../src/layers/peer/MemberChallengeSocket.ts"
 import * as TelemetryLive from "../../../src/layers/telemetry/TelemetryLive.ts"
 import { Admission } from "../../../src/services/admission/Admission.ts"
+import { BeginsSealed } from "../../../src/services/admission/BeginsSealed.ts"
 import { Keystore } from "../../../src/services/encryption/Keystore.ts"
 import type { Csprng } from "../../../src/services/node/Csprng.ts"
 import type { NodeConfig } from "../../../src/services/node/NodeConfig.ts"
@@ -29,6 +34,7 @@ import { Telemetry } from "../../../src/services/telemetry/Telemetry.ts"
 import { until } from "../../contracts/Transport.ts"
 import { kek } from "../../support/MemoryNode.ts"
 import { incarnationOf } from "../../support/PeerIdentities.ts"
+import { rogue } from "../../support/SocketMembers.ts"
 
 const settings = NodeConfigLive.layer({
   peerBackoffMillis: { min: 1, max: 20 },
@@ -51,7 +57,8 @@ const start = Effect.fnUntraced(function* (
     Telemetry,
     Effect.map(Telemetry, (live) => ({
       ...live,
-      report: (event) => void ("detail" in event && notices.push(`${event._tag}: ${event.detail}`))
+      report: (event) =>
+        void notices.push(`${event._tag}: ${"detail" in event ? event.detail : ""}`)
     }))
   ).pipe(Layer.provide(TelemetryLive.layer({ nodeName, groupId: 0 as never })))
   const keystore = Layer.provide(KeystoreLive.layer, [CsprngNode.layer, kek()])
@@ -115,6 +122,7 @@ describe("founding a cluster from a bootstrap list", () => {
       yield* start(2, bootstrapping(2, list))
       const admitted = yield* one.admitted
       expect(admitted.memberId).toBe(1)
+      expect(admitted.pins, "these nodes have no keys").toBeUndefined()
       expect(
         admitted.founding?.map(({ id, incarnation, nodeName }) => [id, nodeName, incarnation])
       ).toEqual([1, 2, 3].map((id) => [id, `n${id}`, incarnationOf(id)]))
@@ -202,6 +210,59 @@ describe("founding a cluster from a bootstrap list", () => {
         yield* one.stop
         yield* two.stop
       })
+  )
+
+  live("gives the founder its place in a cluster that a listed node has founded meanwhile", () =>
+    Effect.gen(function* () {
+      const list = listOf(yield* keptPorts(2))
+      const versions: Array<string> = []
+      yield* listening(list[1]!.address.port, ({ softwareVersion }) =>
+        versions.push(softwareVersion) === 1
+          ? { _tag: "Waiting", leader: undefined }
+          : admittedAs(1)
+      )
+      const one = yield* start(1, bootstrapping(1, list))
+      expect(yield* one.admitted).toEqual({ clusterId, memberId: 1, founding: undefined })
+      expect(versions[0], "a node without a key announces no capabilities").toBe(version)
+    })
+  )
+
+  live("waits while a node of an encrypted cluster lacks the KEK, and says so on both nodes", () =>
+    Effect.gen(function* () {
+      const list = listOf(yield* keptPorts(2))
+      const one = yield* Effect.provideService(start(1, bootstrapping(1, list)), BeginsSealed, true)
+      const two = yield* start(2, bootstrapping(2, list))
+      yield* until(() => [one, two].every(({ told }) => told.join().includes("no KEK: n2")))
+      yield* two.stop
+      const withKek = AdmissionBootstrap.layer({ list, own: NodeName.make("n2"), hasKek: true })
+      yield* start(2, withKek, incarnationOf(9))
+      expect((yield* one.admitted).founding?.[1]?.incarnation).toBe(incarnationOf(9))
+    })
+  )
+
+  live("logs that a listed address accepts connections, but does not answer", () =>
+    Effect.gen(function* () {
+      const { port } = yield* rogue((socket) => socket.resume().end())
+      const one = yield* start(1, bootstrapping(1, listOf([...(yield* keptPorts(1)), port])))
+      yield* until(() => one.told.length > 1)
+      expect(one.told[1]).toContain(`127.0.0.1:${port}`)
+    })
+  )
+
+  live("closes a connection that ends or stays silent, without a failed task", () =>
+    Effect.gen(function* () {
+      const list = listOf(yield* keptPorts(2))
+      const one = yield* start(1, bootstrapping(1, list))
+      yield* until(() => one.told.length > 0)
+      const [ending, silent] = [
+        connect(list[0]!.address).resume(),
+        connect(list[0]!.address).resume()
+      ]
+      ending.end(Buffer.of(0))
+      silent.write(Buffer.of(0))
+      yield* until(() => ending.closed && silent.closed)
+      expect(one.told.join()).not.toContain("TaskFailed")
+    })
   )
 
   live("fails with BootstrapListRefused if the list has the same address twice", () =>
@@ -311,6 +372,31 @@ describe("a node that joins a cluster", () => {
         _tag: "AdmissionRefused",
         by: `127.0.0.1:${target}`
       })
+      expect(four.told.join()).not.toContain("invitation")
     })
+  )
+
+  live(
+    "asks again for a few seconds if the member does not know its invitation, and then fails",
+    () =>
+      Effect.gen(function* () {
+        const [target, own] = (yield* keptPorts(2)) as [number, number]
+        yield* listening(target, () => ({ _tag: "Refused", reason: "invitationUnknown" }))
+        let nowNanos = 0n
+        const clock = Object.create(yield* Clock.Clock, {
+          monotonicTimeNanosUnsafe: { value: () => nowNanos }
+        })
+        const four = yield* Effect.provideService(
+          start(4, joining(target, own)),
+          Clock.Clock,
+          clock
+        )
+        yield* Effect.raceFirst(
+          until(() => four.told.join().includes("does not know the invitation yet")),
+          four.admitted
+        )
+        nowNanos = 4_000_000_000n
+        expect((yield* Effect.flip(four.admitted)).message).toContain("create a new one")
+      })
   )
 })

@@ -12,7 +12,10 @@ import { type GroupId, NodeName } from "../../../src/domain/Ids.ts"
 import * as BootstrapList from "../../../src/domain/peer/BootstrapList.ts"
 import * as JoinSecret from "../../../src/domain/peer/JoinSecret.ts"
 import * as AdmissionBootstrap from "../../../src/layers/admission/AdmissionBootstrap.ts"
+import * as AdmissionJoin from "../../../src/layers/admission/AdmissionJoin.ts"
 import * as IntroductionDial from "../../../src/layers/admission/IntroductionDial.ts"
+import * as KekProviderNone from "../../../src/layers/encryption/KekProviderNone.ts"
+import * as KeystoreLive from "../../../src/layers/encryption/KeystoreLive.ts"
 import * as CsprngNode from "../../../src/layers/node/CsprngNode.ts"
 import * as NodeConfigLive from "../../../src/layers/node/NodeConfigLive.ts"
 import * as IntroductionHandler from "../../../src/layers/peer/IntroductionHandler.ts"
@@ -20,6 +23,8 @@ import * as PeerListener from "../../../src/layers/peer/Listener.ts"
 import * as PeerTls from "../../../src/layers/peer/Tls.ts"
 import * as TelemetryLive from "../../../src/layers/telemetry/TelemetryLive.ts"
 import { Admission } from "../../../src/services/admission/Admission.ts"
+import type { Csprng } from "../../../src/services/node/Csprng.ts"
+import type { NodeConfig } from "../../../src/services/node/NodeConfig.ts"
 import { NodeIdentity } from "../../../src/services/storage/NodeIdentity.ts"
 import { Telemetry } from "../../../src/services/telemetry/Telemetry.ts"
 import { until } from "../../contracts/Transport.ts"
@@ -38,10 +43,22 @@ const live = (name: string, body: () => Effect.Effect<void, unknown, Scope.Scope
   it.live(name, () => Effect.scoped(body()))
 
 /** Starts a node of the bootstrap list with this secret. */
-const start = Effect.fnUntraced(function* (
+const start = (
   id: number,
   list: BootstrapList.BootstrapList,
   key: JoinSecret.JoinKey | "none" = secretOf(1)
+) =>
+  startWith(
+    id,
+    AdmissionBootstrap.layer({
+      ...{ list, own: NodeName.make(`n${id}`), hasKek: false },
+      key: key === "none" ? undefined : key
+    })
+  )
+
+const startWith = Effect.fnUntraced(function* (
+  id: number,
+  admission: Layer.Layer<Admission, unknown, Csprng | NodeConfig | Telemetry>
 ) {
   const notices: Array<string> = []
   const nodeName = NodeName.make(`n${id}`)
@@ -54,10 +71,6 @@ const start = Effect.fnUntraced(function* (
   ).pipe(Layer.provide(TelemetryLive.layer({ nodeName, groupId: 0 as GroupId })))
   const identity = Layer.succeed(NodeIdentity, identityOf(id))
   const parts = Layer.mergeAll(CsprngNode.layer, settings, telemetry, identity)
-  const admission = AdmissionBootstrap.layer({
-    ...{ list, own: nodeName, hasKek: false },
-    key: key === "none" ? undefined : key
-  })
   const context = yield* Layer.build(Layer.fresh(Layer.provideMerge(admission, parts)))
   const admitted = Context.get(context, Admission)
     .admit({ nodeName, incarnation: incarnationOf(id) })
@@ -130,12 +143,12 @@ const introduction = {
 }
 
 /** Starts member 1, which has created an invitation with this secret. */
-const inviting = Effect.fnUntraced(function* (key = secretOf(1)) {
+const inviting = Effect.fnUntraced(function* (key = secretOf(1), why?: string) {
   const heard: Array<unknown> = []
   const door: IntroductionHandler.IntroductionHandlers = {
     answerProven: (said, by) => {
       heard.push([said.pin, by.toString("hex")])
-      return { answer: { _tag: "Waiting", leader: undefined }, key }
+      return { answer: { _tag: "Waiting", leader: undefined, why }, key }
     }
   }
   const { port } = yield* PeerListener.listen({ host: "127.0.0.1", port: 0 }, (socket) =>
@@ -200,5 +213,23 @@ describe("a node that joins with an invitation", () => {
         expect(heard, "its proof is of no use there").toEqual([])
         expect(yield* introduced(port, { key: secretOf(1) })).toMatchObject({ _tag: "Waiting" })
       })
+  )
+
+  it.live.each([
+    [undefined, "is adding this node"],
+    ["there is no leader", "cannot add this node yet: there is no leader"]
+  ] as const)("logs why it waits, and asks for no approval (reason: %s)", ([why, detail]) =>
+    Effect.gen(function* () {
+      const { port } = yield* inviting(secretOf(1), why)
+      const joining = AdmissionJoin.layer({
+        target: { host: "127.0.0.1", port },
+        address: { host: "127.0.0.1", port: (yield* keptPorts(1))[0]! },
+        hasKek: false,
+        secret: { key: secretOf(1), pin }
+      }).pipe(Layer.provide(KeystoreLive.layer), Layer.provide(KekProviderNone.layer))
+      const { told } = yield* startWith(4, joining)
+      yield* until(() => told.includes(`127.0.0.1:${port} ${detail}`))
+      expect(told.join()).not.toContain("member add")
+    })
   )
 })
