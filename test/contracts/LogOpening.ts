@@ -95,6 +95,35 @@ export function suite(name: string, makeStores: MakeStores): void {
       })
     })
 
+    it.live.each<StoredRecord>([
+      entry(1),
+      { _tag: "HardState" },
+      { _tag: "SnapshotPointer" },
+      { _tag: "Local" }
+    ])("does not take a log for a new one if only its $_tag record is left", (record) =>
+      Effect.gen(function* () {
+        const stores = makeStores()
+        yield* Effect.provide(Effect.void, stores.open())
+        yield* replace(stores, { _tag: "FormatVersion" })
+        yield* replace(stores, record, Buffer.alloc(64))
+        expect(yield* refusal(stores)).toMatchObject({ record: "formatVersion/log" })
+      })
+    )
+
+    it.live(
+      "reports an unknown format version even for an empty log, and before it reads other records",
+      () =>
+        Effect.gen(function* () {
+          const stores = makeStores()
+          yield* Effect.provide(Effect.void, stores.open())
+          const later = FormatVersion.encode("log", groupId, FormatVersion.newest.log + 1)
+          yield* replace(stores, { _tag: "FormatVersion" }, later)
+          expect(yield* refusal(stores)).toMatchObject({ _tag: "FormatVersionUnknown" })
+          yield* replace(stores, { _tag: "SnapshotPointer" }, Buffer.from("in a later format"))
+          expect(yield* refusal(stores)).toMatchObject({ _tag: "FormatVersionUnknown" })
+        })
+    )
+
     it.live(
       "yields a log that begins right after the snapshot's index if earlier entries were compacted",
       () => {

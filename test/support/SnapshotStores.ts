@@ -9,9 +9,9 @@ import { RaftLogStore } from "../../src/services/storage/RaftLogStore.ts"
 import { StateStore } from "../../src/services/storage/StateStore.ts"
 import { groupId } from "./SnapshotStates.ts"
 
-export const storesIn = (directory: string) => {
+export const storesIn = (directory: string, { mayBeDamaged = false } = {}) => {
   const options = { groupId, mapSizeBytes: 4 * 1024 ** 3 }
-  return StateStoreLmdb.layer(options).pipe(
+  return StateStoreLmdb.layer({ ...options, mayBeDamaged }).pipe(
     Layer.provideMerge(LogEnvironmentLmdb.layer(options)),
     Layer.provide(DataDirectoryLock.layer({ directory }))
   )

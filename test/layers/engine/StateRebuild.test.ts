@@ -10,8 +10,10 @@ import * as Stream from "effect/Stream"
 import * as TestClock from "effect/testing/TestClock"
 import { ApplyFailed } from "../../../src/domain/apply/Errors.ts"
 import { RecordCorrupted } from "../../../src/domain/bytes/Errors.ts"
+import { KeyEncryptionKey } from "../../../src/domain/encryption/DataKey.ts"
 import { KekUnavailable } from "../../../src/domain/encryption/Errors.ts"
 import type { LogIndex, MemberId, Term } from "../../../src/domain/Ids.ts"
+import type * as Mark from "../../../src/domain/integrity/Mark.ts"
 import * as Rebuild from "../../../src/domain/integrity/Rebuild.ts"
 import * as StateDamage from "../../../src/domain/integrity/StateDamage.ts"
 import * as EntryRecord from "../../../src/domain/log/EntryRecord.ts"
@@ -25,13 +27,17 @@ import { ClusterAdmin } from "../../../src/services/administration/ClusterAdmin.
 import { Cutover } from "../../../src/services/cutover/Cutover.ts"
 import { EncryptionAdmin } from "../../../src/services/encryption/EncryptionAdmin.ts"
 import { Keystore } from "../../../src/services/encryption/Keystore.ts"
+import { Applier } from "../../../src/services/engine/Applier.ts"
 import { LogCompaction } from "../../../src/services/engine/LogCompaction.ts"
 import { DamageMark } from "../../../src/services/integrity/DamageMark.ts"
-import type { RebuildPolicy } from "../../../src/services/integrity/RebuildPolicy.ts"
+import { defaultPolicy, RebuildPolicy } from "../../../src/services/integrity/RebuildPolicy.ts"
+import { Rebuilds } from "../../../src/services/integrity/Rebuilds.ts"
 import { NodeStatus } from "../../../src/services/node/NodeStatus.ts"
+import { StatePull } from "../../../src/services/peer/StatePull.ts"
 import { LeftoverFiles } from "../../../src/services/storage/LeftoverFiles.ts"
 import { RaftLogStore } from "../../../src/services/storage/RaftLogStore.ts"
 import { StateStore } from "../../../src/services/storage/StateStore.ts"
+import { Telemetry } from "../../../src/services/telemetry/Telemetry.ts"
 import { settled, start } from "../../support/Fibers.ts"
 import { get, put } from "../../support/NodeCalls.ts"
 import { swap } from "../../support/SwappedLayers.ts"
@@ -455,5 +461,162 @@ it.effect(
       markOf(one).set("outvoted")
       expect((yield* Effect.flip(Stream.runDrain(bytes)))._tag).toBe("StateDamaged")
       expect((yield* Effect.flip(open(true)))._tag).toBe("StateDamaged")
+    })
+)
+
+describe("a start that may rebuild the state (SPEC §17)", () => {
+  it.effect(
+    "replaces a sound state if it is forced, keeps a copy, and does not use up the day's rebuild",
+    () =>
+      Effect.gen(function* () {
+        const { cluster, lose, markOf, one, other, rebuild, reopen } = yield* setUp
+        const { state } = cluster.disk(one)
+        rebuild.isForced = true
+        yield* reopen(one)
+        expect(cluster.disk(one).generations).toEqual([1])
+        expect(cluster.disk(one).asideState).toBe(state)
+        expect(yield* markOf(one).canRebuild).toBe(true)
+        yield* Effect.andThen(lose(other), reopen(other))
+        expect(cluster.disk(other).asideState, "this state did not open").toBeUndefined()
+      })
+  )
+
+  const withoutPeers = (own: Rebuilds["Service"]) => ({
+    ...own,
+    obstacle: () => "noPeers" as const
+  })
+
+  /** Repeats a follower's decision inside the running node, with donors that never answer. */
+  const decide = Effect.fnUntraced(function* ({
+    hasPeers = true,
+    isForced = false,
+    reason
+  }: {
+    hasPeers?: boolean
+    isForced?: boolean
+    reason?: Mark.Reason
+  }) {
+    const { cluster, markOf, one } = yield* setUp
+    const [lastDonor] = founders.filter((name) => name !== one).slice(-1)
+    const vote = cluster.memberId(lastDonor!)
+    const donors: Array<MemberId> = []
+    const events: Array<string> = []
+    const { members, position: applied, sidecar } = cluster.applier(one)
+    const decision = StateRebuild.around(
+      Effect.succeed({ applied, members, sidecar } as never)
+    ).pipe(
+      Effect.provideService(RebuildPolicy, { ...defaultPolicy, isForced, waitMillis: 500 }),
+      Effect.provideService(StatePull, {
+        pull: ({ donor }) => Effect.sync(() => void donors.push(donor.id))
+      }),
+      Effect.provideService(DamageMark, { ...markOf(one), current: () => reason }),
+      Effect.updateService(Rebuilds, (own) => (hasPeers ? own : withoutPeers(own))),
+      Effect.updateService(RaftLogStore, (log) => ({
+        ...log,
+        hardState: () => ({ ...log.hardState(), vote })
+      })),
+      Effect.updateService(Telemetry, (own) => ({
+        ...own,
+        report: ({ _tag }) => void events.push(_tag)
+      })),
+      Effect.match({ onSuccess: () => undefined, onFailure: ({ cause }) => cause })
+    )
+    return { donors, events, refusal: yield* inTime(cluster.on(one, decision)), vote }
+  })
+
+  it.effect("fails if it is forced and no donor answers, and logs each donor's problem once", () =>
+    Effect.gen(function* () {
+      const { donors, events, refusal } = yield* decide({ isForced: true })
+      expect(refusal).toMatchObject({ obstacle: "noDonor" })
+      expect(donors.length).toBeGreaterThan(2)
+      expect(events).toEqual(["RebuildStarted", "RebuildWaiting", "RebuildWaiting"])
+    })
+  )
+
+  it.effect("fails at once if it is forced on a member without peers", () =>
+    Effect.gen(function* () {
+      expect(yield* decide({ isForced: true, hasPeers: false })).toMatchObject({
+        donors: [],
+        refusal: { obstacle: "noPeers" }
+      })
+    })
+  )
+
+  it.effect(
+    "fails with the damage itself, and sets no graver mark, if the last copy cannot be read",
+    () =>
+      Effect.gen(function* () {
+        const { cluster, markOf, one } = yield* setUp
+        const damage = new RecordCorrupted({ record: "names", groupId, reason: "missing" })
+        const load = StateRebuild.around(Effect.fail(damage)).pipe(
+          Effect.updateService(Rebuilds, withoutPeers)
+        )
+        markOf(one).set("scan")
+        expect(yield* Effect.flip(cluster.on(one, load))).toBe(damage)
+        expect(markOf(one).current()).toBe("scan")
+      })
+  )
+
+  it.effect("keeps an outvoted state that has become the last copy", () =>
+    Effect.gen(function* () {
+      expect(yield* decide({ reason: "outvoted", hasPeers: false })).toMatchObject({
+        donors: [],
+        refusal: undefined
+      })
+    })
+  )
+
+  it.effect(
+    "asks each donor once if the old state can serve, and first the member that got its vote",
+    () =>
+      Effect.gen(function* () {
+        const { donors, refusal, vote } = yield* decide({ reason: "scan" })
+        expect({ donors, refusal }).toEqual({
+          donors: [vote, expect.any(Number)],
+          refusal: undefined
+        })
+      })
+  )
+
+  it.effect("does not receive a state from before the last change of the KEKs", () =>
+    Effect.gen(function* () {
+      const { applied, caughtUp, cluster, cutOff, leader, lose, one, other, reopen } = yield* setUp
+      const admin = Context.get(cluster.services(leader), EncryptionAdmin)
+      yield* inTime(Context.get(cluster.services(leader), ClusterAdmin).raiseLevel)
+      yield* Effect.andThen(inTime(admin.enableStorageEnvelope), caughtUp)
+      cutOff(other)
+      const { slotKey: publicKey } = new KeyEncryptionKey(Buffer.alloc(32, 9))
+      yield* inTime(admin.addSlot({ name: "new", kind: "node", publicKey }))
+      yield* until(() => applied(one) === applied(leader))
+      yield* Effect.andThen(cluster.stop(leader), lose(one))
+      let pieceCount = 0
+      cluster.network.piece = () => Effect.sync(() => void pieceCount++)
+      expect(yield* Effect.flip(reopen(one))).toMatchObject({ cause: { obstacle: "noDonor" } })
+      expect(pieceCount).toBe(0)
+    })
+  )
+})
+
+it.effect(
+  "a member notes a change of the KEKs for a later rebuild, even if no member has changed",
+  () =>
+    Effect.gen(function* () {
+      const applier = {
+        members: Members.empty,
+        position: { index: 7 },
+        sidecar: { rewrappedIndex: 0 }
+      }
+      const noted: Array<number> = []
+      const keepPeers: Rebuilds["Service"]["keepPeers"] = ({ rewrappedIndex }) =>
+        Effect.sync(() => void noted.push(rewrappedIndex))
+      yield* StateRebuild.followPeers(() => Effect.sleep(1)).pipe(
+        Effect.provideService(Applier, applier as never),
+        Effect.provideService(Rebuilds, { keepPeers } as never),
+        start
+      )
+      yield* TestClock.adjust(3)
+      applier.sidecar = { rewrappedIndex: 7 }
+      yield* TestClock.adjust(3)
+      expect(noted).toEqual([0, 7])
     })
 )

@@ -3,10 +3,13 @@ import { randomBytes } from "node:crypto"
 import * as Fs from "node:fs"
 import { join } from "node:path"
 import { expect, it } from "@effect/vitest"
+import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Logger from "effect/Logger"
+import * as Queue from "effect/Queue"
 import * as Stream from "effect/Stream"
+import { vi } from "vitest"
 import { until } from "../../../scripts/processes/Cluster.ts"
 import * as TemporaryDirectory from "../../../scripts/processes/TemporaryDirectory.ts"
 import { KeyEncryptionKey } from "../../../src/domain/encryption/DataKey.ts"
@@ -20,13 +23,21 @@ import {
 } from "../../../src/index.ts"
 import { MemoryDatabase } from "../../../src/layers/database-log/MemoryDatabase.ts"
 import * as SharedLogMemory from "../../../src/layers/database-log/SharedLogMemory.ts"
+import * as RestartCheck from "../../../src/layers/integrity/RestartCheck.ts"
 import * as MovableNode from "../../../src/layers/node/MovableNode.ts"
+import { groupId } from "../../../src/layers/node/Node.ts"
 import { WatchMillis } from "../../../src/layers/runtime/Periodic.ts"
+import * as TelemetryLive from "../../../src/layers/telemetry/TelemetryLive.ts"
 import { LogMove } from "../../../src/services/database-log/LogMove.ts"
 import { EncryptionAdmin } from "../../../src/services/encryption/EncryptionAdmin.ts"
 import { KekProvider } from "../../../src/services/encryption/KekProvider.ts"
+import { Keystore } from "../../../src/services/encryption/Keystore.ts"
 import { RaftEngine } from "../../../src/services/engine/RaftEngine.ts"
+import { Sidecar } from "../../../src/services/engine/Sidecar.ts"
 import { DamageMark } from "../../../src/services/integrity/DamageMark.ts"
+import { NodeIdentity } from "../../../src/services/storage/NodeIdentity.ts"
+import { Telemetry } from "../../../src/services/telemetry/Telemetry.ts"
+import { settled } from "../../support/Fibers.ts"
 import { lmdbNode } from "../../support/LmdbNode.ts"
 import { LogLines } from "../../support/LogLines.ts"
 import { get, put, ready, text } from "../../support/NodeCalls.ts"
@@ -286,4 +297,55 @@ it.live(
       }).pipe(Effect.provide(Layer.provide(MovableNode.layerKv(options), [surroundings, database])))
       expect(alarms()).toEqual([])
     })
+)
+
+/** Runs only the check, over a keystore with this `checkSource`. */
+const checkAlone = Effect.fnUntraced(function* (
+  checkSource: Keystore["Service"]["checkSource"],
+  isSealedFor: () => boolean = () => true
+) {
+  const context = yield* RestartCheck.layer.pipe(
+    Layer.provide([
+      Layer.succeed(Keystore, { checkSource } as never),
+      Layer.succeed(Sidecar, { state: () => ({ keys: [{}] }) } as never),
+      Layer.succeed(NodeIdentity, { sealing: { isSealedFor } } as never),
+      Layer.succeed(WatchMillis, 2)
+    ]),
+    Layer.provideMerge(TelemetryLive.layer({ nodeName: NodeName.make("n1"), groupId })),
+    Layer.fresh,
+    Layer.build
+  )
+  return Context.get(context, Telemetry).counters.restartRisks
+})
+
+it.live(
+  "a finding about the KEK stays current, and ends only once NODE-KEY has the new slot too",
+  () =>
+    Effect.gen(function* () {
+      const node = { mismatch: undefined as string | undefined, isKeySealed: false }
+      const checks = yield* Queue.bounded<void>(0)
+      const risks = yield* checkAlone(
+        () =>
+          Effect.map(Queue.take(checks), () => ({ mismatch: node.mismatch, problem: undefined })),
+        () => node.isKeySealed
+      )
+      const findingAfter = Effect.fnUntraced(function* (change: Partial<typeof node>) {
+        Object.assign(node, change)
+        yield* Effect.replicateEffect(Queue.offer(checks, undefined), 3)
+        return risks.get("kek")
+      })
+      expect(yield* findingAfter({ mismatch: "it is empty" })).toBe("it is empty")
+      expect(yield* findingAfter({ mismatch: "it has no slot" })).toBe("it has no slot")
+      expect(yield* findingAfter({ mismatch: undefined })).toBe("it has no slot")
+      expect(yield* findingAfter({ isKeySealed: true })).toBeUndefined()
+    })
+)
+
+it.live("a node that has neither files nor a KEK file sets no timer for the restart check", () =>
+  Effect.gen(function* () {
+    const timers = vi.spyOn(globalThis, "setTimeout")
+    yield* Effect.addFinalizer(() => Effect.sync(() => timers.mockRestore()))
+    yield* Effect.andThen(checkAlone(undefined), settled)
+    expect(timers).not.toHaveBeenCalledWith(expect.anything(), 2)
+  })
 )

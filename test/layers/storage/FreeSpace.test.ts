@@ -5,10 +5,12 @@ import { tmpdir } from "node:os"
 import { join } from "node:path"
 import { setImmediate } from "node:timers/promises"
 import { describe, expect, it } from "@effect/vitest"
+import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import * as Layer from "effect/Layer"
 import * as TestClock from "effect/testing/TestClock"
+import { onTestFinished, vi } from "vitest"
 import { CutoverInFlight } from "../../../src/domain/encryption/Errors.ts"
 import { costBytes, SpaceBudget } from "../../../src/domain/engine/SpaceBudget.ts"
 import type { GroupId, LogIndex, Term } from "../../../src/domain/Ids.ts"
@@ -343,3 +345,25 @@ const statfs = (directory: string) =>
   FreeSpaceStatfs.layer.pipe(
     Layer.provide(Layer.mergeAll(DataDirectoryLock.layer({ directory }), NodeConfigLive.layer()))
   )
+
+it("a measurement of plenty of free space ends in time, even if nothing is written", () => {
+  const now = vi.spyOn(performance, "now").mockReturnValue(1)
+  onTestFinished(() => now.mockRestore())
+  const readings = [2 ** 40, 0]
+  const { freeBytes } = FreeSpaceStatfs.readingOfTurn(() => readings.shift()!, { freeBytesMin })
+  expect([freeBytes(), freeBytes()]).toEqual([2 ** 40, 2 ** 40])
+  now.mockReturnValue(1_000)
+  expect(freeBytes()).toBe(0)
+})
+
+it.live(
+  "the free space is that of the open files, even if a mount covers their directory",
+  (context) =>
+    Effect.gen(function* () {
+      const directory = yield* temporaryDirectory
+      const { freeBytes } = Context.get(yield* Layer.build(statfs(directory)), FreeSpace)
+      const small = yield* Mount.tmpfsAt(directory, { sizeMebibytes: 1 })
+      if (typeof small === "string") return context.skip(`no tmpfs here, reason: ${small}`)
+      expect(freeBytes()).toBeGreaterThan(1 << 20)
+    })
+)

@@ -32,6 +32,10 @@ describe("the measured free space of a disk", () => {
     expect(FreeSpaceStatfs.reader("/", { statfs: small, unitOf })()).toBe(10_240)
   })
 
+  it("assumes blocks of 4,096 bytes if the `stat` command fails", () => {
+    expect(FreeSpaceStatfs.reader("/no/such/path", { statfs: () => large })()).toBe(4096 * 1000)
+  })
+
   it("is 0 if statfs fails", () => {
     const statfs = () => {
       throw new Error("ENOENT")

@@ -8,6 +8,7 @@ import { runInNewContext } from "node:vm"
 import { afterAll, describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as LmdbEnvironment from "../../../src/layers/storage/LmdbEnvironment.ts"
+import * as Mount from "../../support/Mount.ts"
 
 setFlagsFromString("--expose-gc")
 const collectGarbage: () => void = runInNewContext("gc")
@@ -85,6 +86,23 @@ describe("an LMDB environment (SPEC §8, §17)", () => {
         const refused = yield* Effect.flip(read(directory))
         expect(refused).toMatchObject({ _tag: "DataDirectoryFailure", operation: "open log" })
         expect(refused.message).toMatch(/data\.mdb is damaged .*restore/)
+      })
+  )
+
+  it.live(
+    "is created on an empty disk of its own, but not on a disk that has lost its data file",
+    (context) =>
+      Effect.gen(function* () {
+        const directory = fresh()
+        const path = join(directory, "log")
+        mkdirSync(path)
+        const disk = yield* Mount.tmpfsAt(path, { sizeMebibytes: 8 })
+        if (typeof disk === "string") return context.skip(`no tmpfs here, reason: ${disk}`)
+        for (const name of ["lost+found", "new.unfinished"]) mkdirSync(join(path, name))
+        yield* write(directory)
+        expect(yield* read(directory)).toBe("value")
+        rmSync(join(path, "data.mdb"))
+        expect((yield* Effect.flip(read(directory))).message).toContain("it is missing")
       })
   )
 })

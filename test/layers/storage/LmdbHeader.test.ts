@@ -8,6 +8,7 @@ import { tmpdir } from "node:os"
 import { join } from "node:path"
 import { open } from "lmdb"
 import { afterAll, beforeAll, describe, expect, it } from "vitest"
+import * as LmdbHeader from "../../../src/layers/storage/LmdbHeader.ts"
 import { seededNumbers } from "../../support/SeededNumbers.ts"
 
 const directory = mkdtempSync(join(tmpdir(), "sealog-header-"))
@@ -99,6 +100,15 @@ describe("a data file of LMDB", () => {
       [withBytes(0, second, second + 4096), "its headers are of the commits 8 and 0"],
       [withBytes(0, transactionAt, transactionAt + 1), "its headers are of the commits 0 and 9"],
       [withBytes(8, second + transactionAt, second + transactionAt + 1), "its headers"],
+      [
+        withBytes(7, transactionAt, transactionAt + 1).fill(
+          8,
+          second + transactionAt,
+          second + transactionAt + 1
+        ),
+        "its headers are of the commits 7 and 8"
+      ],
+      [withBytes(0, 48, 52).fill(2, 50, 51), "invalid page size 131072)"],
       [withBytes(0, 18, 20), none],
       [withBytes(9, 28, 29), "MDB_VERSION_MISMATCH"],
       [file.map(() => below(256)), "invalid page size"],
@@ -113,5 +123,13 @@ describe("a data file of LMDB", () => {
       expect(results[at]).toContain(`log/data.mdb is damaged (${reason}`)
       expect(results[at]).toMatch(/replace this node.*sealog recover/)
     }
+  })
+
+  it("passes the check with damage that loses nothing: in the older header, or in a state's newest commit", () => {
+    const path = join(directory, "checked.mdb")
+    writeFileSync(path, Buffer.from(earlierFiles.at(-1)!).fill(0, second + 48, second + 52))
+    expect(() => LmdbHeader.check(path, "log")).not.toThrow()
+    writeFileSync(path, withBytes(0, second, second + 4096))
+    expect(() => LmdbHeader.check(path, "state")).not.toThrow()
   })
 })

@@ -2,17 +2,22 @@ import { mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from "node
 import { tmpdir } from "node:os"
 import { join } from "node:path"
 import { expect, it } from "@effect/vitest"
+import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
+import * as Result from "effect/Result"
 import { DataKey, KeyEncryptionKey } from "../../../src/domain/encryption/DataKey.ts"
 import type { KeySlot } from "../../../src/domain/encryption/KeySlot.ts"
 import * as SlottedDek from "../../../src/domain/encryption/SlottedDek.ts"
 import type { ClusterId, KeyId } from "../../../src/domain/Ids.ts"
+import * as SealedNodeKey from "../../../src/domain/peer/SealedNodeKey.ts"
 import * as KekProviderMemory from "../../../src/layers/encryption/KekProviderMemory.ts"
 import * as KekProviderNone from "../../../src/layers/encryption/KekProviderNone.ts"
 import * as KeystoreLive from "../../../src/layers/encryption/KeystoreLive.ts"
 import * as CsprngNode from "../../../src/layers/node/CsprngNode.ts"
 import * as NodeIdentityFile from "../../../src/layers/storage/NodeIdentityFile.ts"
+import { Keystore } from "../../../src/services/encryption/Keystore.ts"
+import { Csprng } from "../../../src/services/node/Csprng.ts"
 import { NodeIdentity } from "../../../src/services/storage/NodeIdentity.ts"
 
 const directory = Effect.acquireRelease(
@@ -54,20 +59,21 @@ it.effect("a damaged node key is refused, and not replaced", () =>
   })
 )
 
+const clusterId = "ab".repeat(16) as ClusterId
+const slotOf = (name: string, fill: number): KeySlot => {
+  const { slotKey } = new KeyEncryptionKey(new Uint8Array(32).fill(fill))
+  return { name, kind: "node", publicKey: slotKey }
+}
+const dek = new DataKey({ id: 7 as KeyId, purpose: "storage", clusterId }, new Uint8Array(32))
+const openTo = (...slots: ReadonlyArray<KeySlot>) =>
+  SlottedDek.seal({ slots, isExposed: false }, dek)
+const [stays, goes] = [slotOf("stays", 1), slotOf("goes", 2)]
+const kek = KekProviderMemory.layer({ bytes: new Uint8Array(32).fill(1) })
+
 it.effect(
   "a new node key is not replaced again until the cluster has recorded its pin, even if a KEK that encrypts it is removed",
   () =>
     Effect.gen(function* () {
-      const clusterId = "ab".repeat(16) as ClusterId
-      const slotOf = (name: string, fill: number): KeySlot => {
-        const { slotKey } = new KeyEncryptionKey(new Uint8Array(32).fill(fill))
-        return { name, kind: "node", publicKey: slotKey }
-      }
-      const dek = new DataKey({ id: 7 as KeyId, purpose: "storage", clusterId }, new Uint8Array(32))
-      const openTo = (...slots: ReadonlyArray<KeySlot>) =>
-        SlottedDek.seal({ slots, isExposed: false }, dek)
-      const [stays, goes] = [slotOf("stays", 1), slotOf("goes", 2)]
-      const kek = KekProviderMemory.layer({ bytes: new Uint8Array(32).fill(1) })
       const path = yield* directory
       const identity = Layer.fresh(NodeIdentityFile.layer({ directory: path })).pipe(
         Layer.provide(KeystoreLive.layer),
@@ -92,4 +98,76 @@ it.effect(
         expect((yield* NodeIdentity).pin).toBe(second)
       }).pipe(Effect.provide(identity))
     })
+)
+
+/** Opens a key file in memory. `changes` replaces members of the keystore. */
+const identityIn = (file: { content?: Buffer }, changes: Partial<Keystore["Service"]> = {}) =>
+  NodeIdentityFile.layer(
+    { directory: "data" },
+    { read: () => file.content, replace: (content) => void Object.assign(file, { content }) }
+  ).pipe(
+    Layer.updateService(Keystore, (keystore) => ({ ...keystore, ...changes })),
+    Layer.provide(Layer.fresh(KeystoreLive.layer)),
+    Layer.provide([CsprngNode.layer, kek]),
+    Layer.build,
+    Effect.map(Context.get(NodeIdentity))
+  )
+
+it.effect("a node key is not encrypted for KEKs with which the node could not read it again", () =>
+  Effect.gen(function* () {
+    const file = {}
+    const { pin, sealing } = yield* identityIn(file)
+    expect((yield* Effect.flip(sealing!.seal(clusterId, openTo(goes))))._tag).toBe("KekMismatch")
+    expect((yield* identityIn(file)).pin).toBe(pin)
+  })
+)
+
+it.effect(
+  "a node key counts as plaintext until it is encrypted, and if its old file comes back",
+  () =>
+    Effect.gen(function* () {
+      const file: { content?: Buffer } = {}
+      const { sealing } = yield* identityIn(file)
+      const plaintext = file.content!
+      delete file.content
+      expect(sealing!.isPlaintext!()).toBe(true)
+      yield* sealing!.seal(clusterId, openTo(stays))
+      expect(sealing!.isPlaintext!()).toBe(false)
+      file.content = plaintext
+      expect(sealing!.isPlaintext!()).toBe(true)
+    })
+)
+
+it.effect("an encrypted node key that cannot be decrypted is refused with the reason", () =>
+  Effect.gen(function* () {
+    const file: { content?: Buffer } = {}
+    yield* (yield* identityIn(file)).sealing!.seal(clusterId, openTo(stays))
+    const withoutKey = yield* Effect.flip(identityIn(file, { get: () => undefined }))
+    expect(withoutKey.message).toContain("the keystore does not return the key")
+    const sealed = Result.getOrThrow(SealedNodeKey.decode(file.content!))
+    sealed.previous[sealed.previous.length - 1]! ^= 1
+    const modified = yield* Effect.flip(identityIn({ content: SealedNodeKey.encode(sealed) }))
+    expect(modified.message).toContain("the file was modified")
+  })
+)
+
+it.effect("an encrypted node key stays as it is under a keystore that has no slots", () =>
+  Effect.gen(function* () {
+    const { sealing } = yield* identityIn({}, { slots: undefined })
+    yield* sealing!.seal(clusterId, openTo(stays, goes))
+    expect(sealing!.isSealedFor(openTo(stays))).toBe(true)
+  })
+)
+
+it.effect("the seed of a new node key is zeroed", () =>
+  Effect.gen(function* () {
+    const seed = Buffer.alloc(32, 7)
+    yield* NodeIdentityFile.layer({ directory: yield* directory }).pipe(
+      Layer.updateService(Csprng, (csprng) => ({ ...csprng, bytes: () => seed })),
+      Layer.provide(KeystoreLive.layer),
+      Layer.provide([CsprngNode.layer, kek]),
+      Layer.build
+    )
+    expect(seed).toEqual(Buffer.alloc(32))
+  })
 )

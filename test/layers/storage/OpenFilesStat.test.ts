@@ -1,10 +1,11 @@
 /** SPEC §17: when an open file counts as detached, and what the stores then refuse. */
 import * as Fs from "node:fs"
 import { join } from "node:path"
-import { expect, it } from "@effect/vitest"
+import { describe, expect, it } from "@effect/vitest"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
+import { vi } from "vitest"
 import * as TemporaryDirectory from "../../../scripts/processes/TemporaryDirectory.ts"
 import * as Node from "../../../src/layers/node/Node.ts"
 import * as NodeConfigLive from "../../../src/layers/node/NodeConfigLive.ts"
@@ -29,6 +30,12 @@ const open = Effect.fnUntraced(function* (sources: OpenFilesStat.Sources = syste
   files.follow("log", file)
   return { ...files, file, link, path }
 })
+
+const openLog = (directory: string, files: OpenFiles) => {
+  const options = { directory, files, tables: LogFileLmdb.tableNames, mapSizeBytes: 2 ** 24 }
+  const opening = LogFileLmdb.open({ ...options, environment: "log" })
+  return Effect.acquireRelease(opening, ({ close }) => close)
+}
 
 const reporting = (fields: () => Partial<OpenFilesStat.Stats>): OpenFilesStat.Sources => ({
   stat: async (path) => ({ ...(await system.stat(path)), ...fields() }),
@@ -115,9 +122,7 @@ it.live(
     Effect.gen(function* () {
       const files = yield* open()
       const { path: directory } = files
-      const options = { directory, files, tables: LogFileLmdb.tableNames, mapSizeBytes: 2 ** 24 }
-      const opening = LogFileLmdb.open({ ...options, environment: "log" })
-      const log = yield* Effect.acquireRelease(opening, ({ close }) => close)
+      const log = yield* openLog(directory, files)
       const { tables } = log
       const key = Buffer.from("key")
       yield* log.writeAnew(key, () => {
@@ -146,3 +151,121 @@ it.live(
       yield* (yield* store.stage).complete
     })
 )
+
+describe("an open data file", () => {
+  /** Changes what the path leads to, but not the open file. */
+  const named = (fields: Partial<OpenFilesStat.Stats>) => ({
+    ...system,
+    stat: reporting(() => fields).stat
+  })
+
+  it.live("is detached if its path leads to the same inode number on another disk", () =>
+    Effect.gen(function* () {
+      const { check } = yield* open(named({ dev: -1n, size: 0n }))
+      expect(yield* check).toMatchObject({ isLogDeleted: false })
+    })
+  )
+
+  it.live("is detached if a file has replaced its directory", () =>
+    Effect.gen(function* () {
+      const { check, path } = yield* open()
+      Fs.renameSync(path, `${path}.moved`)
+      Fs.writeFileSync(path, "")
+      expect(yield* check).toMatchObject({ isLogDeleted: false })
+    })
+  )
+
+  it.live("is not detached if its path and its descriptor show the same new inode number", () =>
+    Effect.gen(function* () {
+      const { fstat } = reporting(() => ({ ino: -1n }))
+      const { check } = yield* open({ ...named({ ino: -1n, size: 0n }), fstat })
+      expect(yield* check).toBeUndefined()
+    })
+  )
+
+  it.live("without a descriptor is detached only while its path leads nowhere", () =>
+    Effect.gen(function* () {
+      const { check, file, follow } = yield* open()
+      follow("log", `${file}.later`)
+      expect(yield* check).toMatchObject({ isLogDeleted: false })
+      Fs.writeFileSync(`${file}.later`, "")
+      expect(yield* check).toBeUndefined()
+    })
+  )
+
+  it.live.each([0, 1])(
+    "is attached again when its path is back, even if `fstat` call %i finds nothing",
+    (failingCall) =>
+      Effect.gen(function* () {
+        let callCount = 0
+        const fstat = (descriptor: number) =>
+          callCount++ % 2 === failingCall
+            ? Promise.reject({ code: "ENOENT" })
+            : system.fstat(descriptor)
+        const { check, file } = yield* open({ ...named({ ino: -1n }), fstat })
+        Fs.renameSync(file, `${file}.moved`)
+        expect(yield* check).toBeDefined()
+        Fs.renameSync(`${file}.moved`, file)
+        expect(yield* check).toBeUndefined()
+      })
+  )
+
+  it.live("does not count as deleted if it never had a link count", (context) =>
+    Effect.gen(function* () {
+      context.skip(!Fs.existsSync("/proc/self/fd"), "this system has no /proc")
+      const stat = () => Promise.reject({ code: "ENOENT" })
+      const { check, file, follow } = yield* open({ ...system, stat })
+      const descriptor = Fs.openSync(file, "r")
+      Fs.rmSync(file)
+      follow("log", `/proc/self/fd/${descriptor}`)
+      Fs.closeSync(descriptor)
+      expect(yield* check).toMatchObject({ isLogDeleted: false })
+    })
+  )
+
+  it.live("is closed when the node follows another file, so that its disk space is freed", () =>
+    Effect.gen(function* () {
+      const fstat = vi.fn(system.fstat)
+      const { check, file, follow } = yield* open({ ...system, fstat })
+      Fs.rmSync(file)
+      yield* check
+      const [descriptor] = fstat.mock.lastCall!
+      follow("log", `${file}.later`)
+      expect(() => Fs.fstatSync(descriptor)).toThrow("EBADF")
+    })
+  )
+})
+
+describe("a copy of the log to a new file, while the open file is detached", () => {
+  const detached = { detail: "the file was moved", isLogDeleted: false }
+  const key = Buffer.from("key")
+  const logWhere = Effect.fnUntraced(function* (isDetached: (directory: string) => boolean) {
+    const directory = yield* TemporaryDirectory.make("open-files")
+    const check = Effect.sync(() => (isDetached(directory) ? detached : undefined))
+    return { directory, log: yield* openLog(directory, { check, follow: () => {} }) }
+  })
+
+  it.live("does not begin", () =>
+    Effect.gen(function* () {
+      const { log } = yield* logWhere(() => true)
+      const recordOf = vi.fn(() => key)
+      yield* log.writeAnew(key, recordOf)
+      expect(recordOf).not.toHaveBeenCalled()
+    })
+  )
+
+  it.live("fails if the copy's own rename has detached the file, and the next step fails", () =>
+    Effect.gen(function* () {
+      let isCopied = false
+      const { directory, log } = yield* logWhere(
+        (root) => isCopied && !Fs.existsSync(join(root, "log/successor.unfinished/data.mdb"))
+      )
+      const copy = log.writeAnew(key, () => {
+        isCopied = true
+        Fs.rmSync(join(directory, "log/successor.unfinished/lock.mdb"))
+        return key
+      })
+      expect(yield* Effect.flip(copy)).toMatchObject({ code: "ENOENT" })
+    })
+  )
+})
