@@ -78,6 +78,10 @@ const runCommand = ({
       // The output is too long for a KEK, and might never end.
       if (length === content.length) kill()
     })
+    // Waiting for the pipe could turn a final exit code into a time-out, after which a PIN is tried again.
+    child.once("exit", (code) => {
+      if (code !== 0) child.stdout.destroy()
+    })
     child.once("close", (code, signal) => {
       if (code === 0 || length === content.length)
         resume(Effect.succeed(content.subarray(0, length)))
