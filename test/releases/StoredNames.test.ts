@@ -20,7 +20,7 @@ const { serveAt, socketOf } = ProcessCluster
 const commit = "cb64c79"
 const program = await ReleasedPrograms.commandOf(commit)
 const missing = `no history here, reason: ${commit} is not in it`
-const warning = /seals the names of keys; earlier releases cannot open the data directories/
+const warning = /seals the names of keys; releases below level 11 cannot open the data directories/
 
 /** Unpacks the release's node in phase 2. */
 const storedNode = Effect.fnUntraced(function* (release: (typeof releases)[number]) {

@@ -34,7 +34,7 @@ export const show = Effect.fnUntraced(function* (
     case "ScrubPlanned":
       if (event.sealsNames) {
         yield* Output.log(
-          "this scrub also seals the names of keys; earlier releases cannot open the data directories afterwards"
+          "this scrub also seals the names of keys; releases below level 11 cannot open the data directories afterwards"
         )
       }
       return yield* Output.log(
