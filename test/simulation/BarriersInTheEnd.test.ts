@@ -8,9 +8,8 @@ import { Cutover } from "../../src/services/cutover/Cutover.ts"
 import { QuiescenceBarrier } from "../../src/services/cutover/QuiescenceBarrier.ts"
 import { RaftEngine } from "../../src/services/engine/RaftEngine.ts"
 import { seen, swap } from "../support/SwappedLayers.ts"
-import * as PlantedPrograms from "./PlantedPrograms.ts"
 import { swapped } from "./PlantedServices.ts"
-import * as Program from "./Program.ts"
+import type { Program } from "./Program.ts"
 import { simulate } from "./Simulation.ts"
 
 const shutBehindLeader = swapped(() => {
@@ -33,15 +32,28 @@ const shutBehindLeader = swapped(() => {
   ]
 })
 
-// Most of these runs end before the 3 s after which the node's next turn would reveal the violation.
-it("the simulator reports a quiescence barrier that stays closed on a former leader, even if the simulation ends soon afterwards", () => {
-  const programs = [1, 2, 3, 4, 5, 6, 7, 8].map((seed) =>
-    PlantedPrograms.markerIsTruncated(Program.drawn(seed, 3))
-  )
-  const violations = programs.map((program) => simulate(program, shutBehindLeader).violation)
-  const barrierViolations = violations.filter((violation) => violation?.startsWith("I11"))
-  expect(barrierViolations.length).toBeGreaterThanOrEqual(5)
-  expect(violations.filter((violation) => !barrierViolations.includes(violation))).toEqual(
-    Array(8 - barrierViolations.length).fill(undefined)
-  )
+/** The only fault cuts off the leader as it appends the marker, until the others have elected a successor. */
+const programOf = (seed: number): Program => ({
+  ...{ seed, founders: 3, spares: 0, mode: "safety", isCopied: false },
+  pace: {
+    horizonMillis: 2_000,
+    preemptedOnceIn: 1_000,
+    messageBytesMax: 65_536,
+    preVote: true,
+    writeMillis: [1, 1, 1],
+    operatorMillis: 0
+  },
+  faults: [{ atMillis: 0, step: "appending", fault: { kind: "partition", node: 0, millis: 1_000 } }]
+})
+
+// The run ends before the 3 s after which the node's next turn would reveal the violation.
+it.each([1, 2, 3, 4, 5, 6, 7, 8])(
+  "the simulator reports a quiescence barrier that stays closed on a former leader, even if the simulation ends soon afterwards (seed %i)",
+  (seed) => {
+    expect(simulate(programOf(seed), shutBehindLeader).violation).toMatch(/^I11/)
+  }
+)
+
+it("the same program violates nothing without that bug", () => {
+  expect(simulate(programOf(1)).violation).toBeUndefined()
 })
