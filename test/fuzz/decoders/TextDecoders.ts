@@ -3,6 +3,7 @@ import * as Result from "effect/Result"
 import * as AccessFile from "../../../src/domain/access/AccessFile.ts"
 import * as Target from "../../../src/domain/api/Target.ts"
 import * as TextLines from "../../../src/domain/bytes/TextLines.ts"
+import * as DatabaseUrl from "../../../src/domain/database-log/DatabaseUrl.ts"
 import type { Pin } from "../../../src/domain/Ids.ts"
 import * as ForeignFormats from "../../../src/domain/kv/ForeignFormats.ts"
 import { KeyValueCsvReader } from "../../../src/domain/kv/KeyValueCsv.ts"
@@ -122,6 +123,15 @@ export const decoders: ReadonlyArray<Decoder> = [
         : { _tag: "Accepted", kind: "file", spelling: undefined }
   },
   textOf("target", "domain/api/Target.ts", ["10.0.0.1:7070", "/data/SOCKET"], Target.parse),
+  textOf(
+    "database-url",
+    "domain/database-log/DatabaseUrl.ts",
+    [
+      "postgres://app:p%40ss@db.example:5432/store?sslmode=verify-ca&sslrootcert=/ca.pem",
+      "postgresql://[::1]/store?host=/run/postgresql&channel_binding=prefer"
+    ],
+    (text) => Result.getOrUndefined(DatabaseUrl.parse(text))
+  ),
   textOf(
     "founder-ability",
     "domain/members/FounderCapabilities.ts",
