@@ -1,6 +1,6 @@
 /**
- * I11 is checked on every node at the end of a run (SPEC §19). The test plants a barrier that no other check
- * notices: it stays closed on a former leader, whose cutover appears to be still running.
+ * I11 is checked after each turn, and on every node at the end of a run (SPEC §19). The tests plant barriers
+ * that stay closed on a node that does not lead.
  */
 import { expect, it } from "vitest"
 import type { Term } from "../../src/domain/Ids.ts"
@@ -8,7 +8,8 @@ import { Cutover } from "../../src/services/cutover/Cutover.ts"
 import { QuiescenceBarrier } from "../../src/services/cutover/QuiescenceBarrier.ts"
 import { RaftEngine } from "../../src/services/engine/RaftEngine.ts"
 import { seen, swap } from "../support/SwappedLayers.ts"
-import { swapped } from "./PlantedServices.ts"
+import { BarrierOpens } from "./invariants/BarrierOpens.ts"
+import { both, patched, swapped } from "./PlantedServices.ts"
 import type { Program } from "./Program.ts"
 import { simulate } from "./Simulation.ts"
 
@@ -46,9 +47,8 @@ const programOf = (seed: number): Program => ({
   faults: [{ atMillis: 0, step: "appending", fault: { kind: "partition", node: 0, millis: 1_000 } }]
 })
 
-// The run ends before the 3 s after which the node's next turn would reveal the violation.
 it.each([1, 2, 3, 4, 5, 6, 7, 8])(
-  "the simulator reports a quiescence barrier that stays closed on a former leader, even if the simulation ends soon afterwards (seed %i)",
+  "the simulator reports a quiescence barrier that stays closed on a former leader (seed %i)",
   (seed) => {
     expect(simulate(programOf(seed), shutBehindLeader).violation).toMatch(/^I11/)
   }
@@ -56,4 +56,24 @@ it.each([1, 2, 3, 4, 5, 6, 7, 8])(
 
 it("the same program violates nothing without that bug", () => {
   expect(simulate(programOf(1)).violation).toBeUndefined()
+})
+
+/** These barriers only look closed, so they hold up no write, and the run reaches its end. */
+const shutOnFollowers = swapped(() => {
+  let isFollower = () => false
+  return [
+    seen(RaftEngine, (engine) => {
+      isFollower = () => engine.status().role === "Follower"
+    }),
+    swap(QuiescenceBarrier, (barrier) => ({
+      ...barrier,
+      state: () => (isFollower() ? { ...barrier.state(), isClosed: true } : barrier.state())
+    }))
+  ]
+})
+
+it("the end of a run reports a follower's closed barrier that no turn has revealed", () => {
+  const blindTurns = patched(BarrierOpens, "turned", () => () => {})
+  const { violation } = simulate({ ...programOf(1), faults: [] }, both(shutOnFollowers, blindTurns))
+  expect(violation).toMatch(/^I11.*in the end, the barrier of every node is open/)
 })
