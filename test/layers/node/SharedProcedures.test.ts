@@ -6,10 +6,14 @@ import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import * as Layer from "effect/Layer"
 import * as Logger from "effect/Logger"
+import * as Result from "effect/Result"
 import type * as Scope from "effect/Scope"
 import * as Stream from "effect/Stream"
 import { Scanner } from "../../../scripts/processes/Scanner.ts"
 import * as TemporaryDirectory from "../../../scripts/processes/TemporaryDirectory.ts"
+import type { GroupId } from "../../../src/domain/Ids.ts"
+import * as SnapshotPointerRecord from "../../../src/domain/log/SnapshotPointerRecord.ts"
+import * as Position from "../../../src/domain/raft/Position.ts"
 import {
   auditReasons,
   EncryptionAdmin,
@@ -62,9 +66,20 @@ class Database extends MemoryDatabase {
   readonly lines = new LogLines()
   /** Like a process that is killed after a compaction has stored its pointer. */
   losesTrims = false
+  /** Another process takes the log over just before the first write that changes this part. */
+  fencesAt: ((stored: StoredLog) => unknown) | undefined
+  snapshotCount = 0
 
   override write(logName: string, changed: StoredLog): void {
-    if (this.losesTrims && changed.head.trimmed !== this.read(log).head.trimmed) return
+    const stored = this.read(log)
+    if (this.losesTrims && changed.head.trimmed !== stored.head.trimmed) return
+    if (this.fencesAt?.(changed) !== this.fencesAt?.(stored)) {
+      this.fencesAt = undefined
+      const lead = { term: Position.nextTerm(stored.head.lead.term), leader: "other" }
+      super.write(logName, { ...stored, head: { ...stored.head, lead } })
+      throw new Error("the write was lost")
+    }
+    if (changed.snapshot !== stored.snapshot) this.snapshotCount += 1
     super.write(logName, changed)
   }
 
@@ -241,6 +256,52 @@ describe("encryptEverything on a log in a database", () => {
       yield* database.expectClean
     }
   )
+})
+
+describe("a scrub of a log in a database", () => {
+  const compact = runProcedure(NodeProcedures.compact())
+  for (const [title, procedure] of Object.entries({ encrypt, compact })) {
+    scenario(`stores the state once while writes continue: ${title}`, function* (database) {
+      const directory = yield* newDirectory
+      yield* Effect.gen(function* () {
+        yield* write
+        const running = yield* Effect.forkChild<unknown, unknown, OwnNode>(procedure)
+        while (running.pollUnsafe() === undefined) yield* Effect.delay(write, 1)
+        yield* Fiber.join(running)
+      }).pipe(database.open({ ...plain, directory }))
+      expect(database.snapshotCount).toBe(1)
+    })
+  }
+
+  const steps: Record<string, (stored: StoredLog) => unknown> = {
+    "switches to the new state": ({ records }) => records.get("snapshotPointer"),
+    "stores the snapshot": ({ snapshot }) => snapshot,
+    "stores the snapshot's pointer": ({ records, snapshot }) =>
+      snapshot !== undefined && pointerIndexOf(records) >= snapshot.at.index,
+    "trims the entries": ({ head }) => head.trimmed,
+    "records its end": ({ records }) => records.get("writtenAnew")
+  }
+  const pointerIndexOf = (records: StoredLog["records"]) =>
+    Result.getOrThrow(SnapshotPointerRecord.decode(0 as GroupId, records.get("snapshotPointer")!))
+      .index
+
+  describe.each([false, true])("(with a directory: %s)", (hasDirectory) => {
+    for (const [step, part] of Object.entries(steps)) {
+      scenario(`that fails as it ${step} is not clean until a second run`, function* (database) {
+        const options = hasDirectory ? { directory: yield* newDirectory } : {}
+        yield* database.fill({ ...plain, ...options })
+        database.fencesAt = part
+        expect((yield* database.open(options)(Effect.flip(encrypt)))._tag).toBe("NodeStopped")
+        yield* Effect.gen(function* () {
+          expect((yield* ownAudit).values.clearCount, "the rewrite has ended").toBe(0)
+          expect(auditReasons(yield* audit)).not.toEqual([])
+          expect((yield* encrypt).isClean).toBe(true)
+        }).pipe(database.open(options))
+        if (options.directory !== undefined) expect(secretsIn(options.directory)).toEqual([])
+        yield* database.expectClean
+      })
+    }
+  })
 })
 
 describe("encryptEverything on a MovableNode", () => {
