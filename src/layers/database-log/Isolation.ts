@@ -22,13 +22,11 @@ const contendedMillis = 10_000
 /** How long a process that is paused or cut off may keep the head locked. */
 const idleMillisMax = 2_500
 
-/** Builds the function that sends and commits the statements of one log. */
-export function make(answerMillis: number): Send {
-  const contendedUntil = new Map<string, number>()
+/** Builds a function that sends each statement in a READ COMMITTED transaction. */
+export function readCommitted(answerMillis: number): Send {
   // The server ends an abandoned transaction before the statement's retry needs the lock.
   const idleMillis = Math.min(Math.ceil(answerMillis / 2), idleMillisMax)
-
-  const inTransaction: Send = (connection, statement, parameters) => {
+  return (connection, statement, parameters) => {
     const run = (command: string) => connection.execute(command, [], undefined)
     return run("BEGIN ISOLATION LEVEL READ COMMITTED").pipe(
       Effect.andThen(() => run(`SET LOCAL idle_in_transaction_session_timeout = ${idleMillis}`)),
@@ -37,7 +35,12 @@ export function make(answerMillis: number): Send {
       Effect.onError(() => Effect.ignore(RunningClock.timeoutOption(run("ROLLBACK"), answerMillis)))
     )
   }
+}
 
+/** Builds the function that sends and commits the statements of one log. */
+export function make(answerMillis: number): Send {
+  const contendedUntil = new Map<string, number>()
+  const inTransaction = readCommitted(answerMillis)
   return (connection, statement, parameters) =>
     Effect.flatMap(RunningClock.nowMillis, (nowMillis) => {
       if (nowMillis < (contendedUntil.get(statement) ?? nowMillis)) {

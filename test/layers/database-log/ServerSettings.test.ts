@@ -270,3 +270,28 @@ test("an append whose transaction hangs before COMMIT does not block its own ret
   expect(commitCount).toBeGreaterThan(0)
   expect(yield* everything(writer.log)).toEqual(["1.1 noop a"])
 })
+
+for (const [pool, connections, isReplaced] of [
+  ["Sealog's pool", 1, true],
+  ["the application's pool", 0, false]
+] as const) {
+  test(`a read-only connection of ${pool} is ${isReplaced ? "replaced" : "left alone"}`, function* () {
+    yield* open(yield* connect())
+    // The session runs under another role, which may not end it.
+    yield* server.query(
+      `CREATE ROLE ${tablePrefix}_group`,
+      `GRANT ALL ON ALL TABLES IN SCHEMA public TO ${tablePrefix}_group`,
+      `CREATE ROLE ${tablePrefix} LOGIN PASSWORD 'word' IN ROLE ${tablePrefix}_group`,
+      `ALTER ROLE ${tablePrefix} SET role = ${tablePrefix}_group`,
+      `ALTER ROLE ${tablePrefix} SET default_transaction_read_only = on`
+    )
+    const sql = yield* connect({ username: tablePrefix, password: Redacted.make("word") })
+    const session = sql.unsafe("SELECT pg_backend_pid()")
+    const before = yield* session
+    const log = yield* open(sql, { connections, patience: 0 })
+    yield* server.query(`ALTER ROLE ${tablePrefix} RESET default_transaction_read_only`)
+    const write = Effect.isSuccess(log.lead({ term: 1 as Term, leader: "one" }))
+    expect([yield* write, yield* write]).toEqual([false, isReplaced])
+    expect(yield* session).toEqual(before)
+  })
+}
