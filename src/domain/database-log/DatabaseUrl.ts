@@ -27,6 +27,8 @@ export interface DatabaseUrl {
   readonly options: string | undefined
   /** The ways to connect, in the order in which to try them. `undefined` is without TLS. */
   readonly ways: readonly [Tls | undefined, ...ReadonlyArray<Tls | undefined>]
+  /** Set if the URL names an authority that may not be used. The end of a sentence, with the remedy. */
+  readonly warning: string | undefined
 }
 
 type Parameters = ReadonlyMap<string, string>
@@ -58,7 +60,8 @@ export function parse(text: string): Result.Result<DatabaseUrl, string> {
     database: parameters.get("dbname"),
     applicationName: parameters.get("application_name"),
     options: parameters.get("options"),
-    ways
+    ways,
+    warning: warningOf(parameters, ways)
   }))
 }
 
@@ -119,6 +122,8 @@ const demands: Readonly<Record<string, { readonly accepts?: RegExp; readonly adv
   search_path: inSchema
 }
 
+const joinAdvice = "join its parameters with `&`"
+
 const modes = ["disable", "allow", "prefer", "require", "verify-ca", "verify-full"]
 
 function waysOf(host: string, parameters: Parameters): Result.Result<DatabaseUrl["ways"], string> {
@@ -127,6 +132,7 @@ function waysOf(host: string, parameters: Parameters): Result.Result<DatabaseUrl
   const isTlsMeant = ["ssl", "sslrootcert", "sslcert"].some((name) => parameters.has(name))
   const isPlain = Endpoint.isLoopback({ host, port: 0 }) && !isTlsMeant
   const mode = parameters.get("sslmode") ?? (isPlain ? "disable" : "verify-full")
+  if (mode.includes("?")) return Result.fail(`it has a second \`?\`; ${joinAdvice}`)
   if (!modes.includes(mode)) return Result.fail(`\`sslmode\` must be one of ${modes.join(", ")}`)
   if (isSystem && mode !== "verify-full") {
     return Result.fail("`sslrootcert=system` needs sslmode=verify-full")
@@ -144,4 +150,27 @@ function waysOf(host: string, parameters: Parameters): Result.Result<DatabaseUrl
   }
   if (mode === "allow") return Result.succeed([undefined, tls])
   return Result.succeed(mode === "prefer" ? [tls, undefined] : [tls])
+}
+
+/** `sslrootcert`, its misspellings, and its names in other clients. */
+const authorityName =
+  /^(ssl|tls)?[_.-]?(root|ca|root[_-]?ca)[_-]?(cert|crt|certificate)?[_-]?(file)?$/i
+
+function warningOf(parameters: Parameters, ways: DatabaseUrl["ways"]): string | undefined {
+  if (
+    [...parameters].some(([name, value]) => name !== "password" && /\?sslrootcert=/i.test(value))
+  ) {
+    return `has sslrootcert after a second \`?\`, so that authority verifies nothing; ${joinAdvice}`
+  }
+  if (ways.every((tls) => tls !== undefined && tls.verifies !== "nothing")) return undefined
+  if (parameters.has("sslrootcert")) {
+    return "has sslrootcert, but can connect without TLS, and then verifies nothing; use a TCP host with sslmode=verify-full, or remove sslrootcert"
+  }
+  // Prisma takes the authority from `sslcert`. A client's certificate would come with a key.
+  const isMisnamed =
+    (parameters.has("sslcert") && !parameters.has("sslkey")) ||
+    [...parameters.keys()].some((name) => authorityName.test(name))
+  return isMisnamed
+    ? "names a certificate, but does not verify the server; pass the server's authority as sslrootcert, with sslmode=verify-full"
+    : undefined
 }

@@ -48,6 +48,33 @@ describe("a database URL", () => {
   })
 
   it.each([
+    ["sslmode=require&pgbouncer=true?sslrootcert=ca", "with `&`"],
+    ["application_name=a?sslrootcert=ca", "with `&`"],
+    ["sslmode=require&sslcert=ca", "as sslrootcert"],
+    ["sslmode=require&sslRootCert=ca", "as sslrootcert"],
+    ["sslmode=require&ssl-ca=ca", "as sslrootcert"],
+    ["sslmode=disable&sslrootcert=ca", "sslmode=verify-full"],
+    ["sslmode=allow&sslrootcert=ca", "sslmode=verify-full"],
+    ["sslmode=prefer&sslrootcert=ca", "sslmode=verify-full"]
+  ])("is accepted with a warning about its unused authority: %s", (query, remedy) => {
+    expect(parse(`postgres://db/d?${query}`).warning).toContain(remedy)
+  })
+
+  it.each([
+    "sslmode=disable",
+    "sslmode=require",
+    "sslmode=require&sslcert=own&sslkey=key",
+    "sslmode=require&sslrootcert=ca",
+    "sslrootcert=system"
+  ])("gets no warning with %s", (query) => {
+    expect(parse(`postgres://db/d?${query}`).warning).toBeUndefined()
+  })
+
+  it("is refused with the remedy if a second `?` follows sslmode", () => {
+    expect(problemOf("postgres://db/d?sslmode=require?sslrootcert=ca")).toContain("with `&`")
+  })
+
+  it.each([
     "channel_binding=require",
     "gssencmode=require",
     "sslcrl=list",
