@@ -4,9 +4,7 @@
  * The driver never sees the URL, because it reads TLS parameters differently, and quotes a URL in errors.
  * Proof: `test/e2e/DatabaseUrls.test.ts`.
  */
-import { readFileSync } from "node:fs"
 import { userInfo } from "node:os"
-import { type ConnectionOptions, createSecureContext } from "node:tls"
 import type { PgPoolConfig } from "@effect/sql-pg/PgClient"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
@@ -15,28 +13,35 @@ import * as Redacted from "effect/Redacted"
 import * as Result from "effect/Result"
 import type * as Scope from "effect/Scope"
 import { SqlClient } from "effect/sql/SqlClient"
+import type { SqlError } from "effect/sql/SqlError"
 import * as DatabaseUrl from "../../domain/database-log/DatabaseUrl.ts"
 import type { SharedLogFormatUnknown } from "../../domain/database-log/Errors.ts"
+import * as Remedy from "../../domain/database-log/Remedy.ts"
 import * as ErrorCode from "../../domain/ErrorCode.ts"
 import * as PrintableText from "../../domain/PrintableText.ts"
 import type { SharedLog } from "../../services/database-log/SharedLog.ts"
 import { defaultTablePrefix } from "../database-log/Options.ts"
+import * as ReadOnlyServer from "../database-log/ReadOnlyServer.ts"
 import { retry } from "../database-log/Retry.ts"
 import * as SharedLogSql from "../database-log/SharedLogSql.ts"
 import type { Row } from "../database-log/StatementRunner.ts"
 import * as Statements from "../database-log/Statements.ts"
 import * as SecretFile from "../encryption/SecretFile.ts"
+import * as LatestAnswer from "../runtime/LatestAnswer.ts"
 import * as PathText from "../runtime/PathText.ts"
 import * as RunningClock from "../runtime/RunningClock.ts"
 import * as UrgentWarning from "../runtime/UrgentWarning.ts"
 import * as Arguments from "./Arguments.ts"
 import { type DatabaseFlags, logOf } from "./DatabaseFlags.ts"
+import * as DatabaseSocket from "./DatabaseSocket.ts"
+import * as DatabaseTls from "./DatabaseTls.ts"
 import { DatabaseAway, DatabaseRefused } from "./Failure.ts"
 
 /** How long a start or a statement waits for the database. */
 const patienceMillis = 60_000
 const answerMillis = 10_000
-const passwordBytesMax = 4_096
+/** A login token can be long. PostgreSQL accepts no larger message at a login. */
+const passwordBytesMax = 65_535
 
 type Failure = DatabaseAway | DatabaseRefused
 
@@ -59,11 +64,13 @@ export const connect: (
       "every local user can read a password on the command line; put the URL in SEALOG_DATABASE, or pass --database-password-file"
     )
   }
-  const config = yield* configOf(url, flags.databasePasswordFile)
+  if (url.warning !== undefined) yield* UrgentWarning.log(`--database ${url.warning}`)
+  const password = yield* passwordOf(url, flags.databasePasswordFile)
+  const config = yield* configOf(url)
   const PgClient = yield* Effect.promise(() => import("@effect/sql-pg/PgClient"))
   const clients = yield* Effect.forEach(url.ways, (tls) =>
-    Effect.flatMap(sslOf(tls), (ssl) =>
-      Effect.orDie(Layer.build(PgClient.layer({ ...config, ssl })))
+    Effect.flatMap(credentialsOf(tls, password), (credentials) =>
+      Effect.orDie(Layer.build(PgClient.layer({ ...config, ...credentials })))
     )
   )
   const client = yield* firstAccepted(clients)
@@ -82,23 +89,20 @@ export const connect: (
 })
 
 const configOf = Effect.fnUntraced(function* (
-  url: DatabaseUrl.DatabaseUrl,
-  passwordFile: string | undefined
-): Effect.fn.Return<PgPoolConfig, DatabaseRefused> {
-  if (passwordFile !== undefined) yield* passwordIn(passwordFile)
+  url: DatabaseUrl.DatabaseUrl
+): Effect.fn.Return<PgPoolConfig, DatabaseRefused, Scope.Scope> {
   const username =
     url.user ??
     (yield* Effect.try({
       try: () => userInfo().username,
       catch: () => refuse("cannot use --database: it names no user")
     }))
-  const fixed = url.password === undefined ? undefined : Redacted.make(url.password)
   return {
     host: url.host,
     port: url.port,
     database: url.database,
     username,
-    password: passwordFile === undefined ? fixed : Effect.orDie(passwordIn(passwordFile)),
+    stream: url.host.startsWith("/") ? undefined : yield* DatabaseSocket.opener(url.host, url.port),
     applicationName: url.applicationName ?? "sealog",
     startupOptions: url.options,
     // PgBouncer's transaction mode loses prepared statements.
@@ -106,10 +110,41 @@ const configOf = Effect.fnUntraced(function* (
   }
 })
 
+/** The driver takes a redacted `undefined` for no password, although its type does not say so. */
+type Password = Effect.Effect<Redacted.Redacted<string | undefined>>
+
+const credentialsOf = Effect.fnUntraced(function* (
+  way: DatabaseUrl.Tls | undefined,
+  password: Password
+): Effect.fn.Return<PgPoolConfig, DatabaseRefused, Scope.Scope> {
+  const tls = way && (yield* DatabaseTls.make(way))
+  return {
+    ssl: tls?.options ?? false,
+    // This is the only effect that the driver runs before each new connection.
+    password: Effect.andThen(
+      tls?.renew ?? Effect.void,
+      password as Effect.Effect<Redacted.Redacted>
+    )
+  }
+})
+
+const passwordOf = Effect.fnUntraced(function* (
+  url: DatabaseUrl.DatabaseUrl,
+  path: string | undefined
+): Effect.fn.Return<Password, DatabaseRefused, Scope.Scope> {
+  if (path === undefined) return Effect.succeed(Redacted.make(url.password))
+  const read = yield* LatestAnswer.make(
+    passwordIn(path),
+    "a read of --database-password-file hangs; check its mount"
+  )
+  yield* read
+  return Effect.orDie(read)
+})
+
 const cures = {
   ...SecretFile.cures,
   unreadable: "it cannot be read",
-  notOneLine: "it must hold only the password, on one line"
+  notOneLine: "it must hold only the password, on one line of less than 64 KiB"
 }
 
 const passwordIn = (path: string): Effect.Effect<Redacted.Redacted, DatabaseRefused> =>
@@ -126,41 +161,46 @@ const passwordIn = (path: string): Effect.Effect<Redacted.Redacted, DatabaseRefu
     })
   )
 
-const sslOf = (
-  tls: DatabaseUrl.Tls | undefined
-): Effect.Effect<ConnectionOptions | false, DatabaseRefused> =>
-  Effect.try({
-    try: () => {
-      if (tls === undefined) return false
-      const [ca, cert, key] = [tls.authorityFile, tls.certificateFile, tls.keyFile].map((path) =>
-        path === undefined ? undefined : readFileSync(path)
-      )
-      // This throws for a key that cannot be used. The driver would throw outside of any effect.
-      createSecureContext({ ca, cert, key })
-      return {
-        ca,
-        cert,
-        key,
-        ...(tls.minVersion && { minVersion: tls.minVersion }),
-        rejectUnauthorized: tls.verifies !== "nothing",
-        ...(tls.verifies === "authority" && { checkServerIdentity: () => undefined })
-      }
-    },
-    catch: (cause) =>
-      refuse(`cannot use sslrootcert, sslcert or sslkey of --database: ${(cause as Error).message}`)
-  })
-
 const ask = (
   client: Context.Context<SqlClient>,
   statement: string
 ): Effect.Effect<ReadonlyArray<Row>, Failure> =>
-  Context.get(client, SqlClient)
-    .unsafe<Row>(statement)
-    .pipe(
-      Effect.mapError(({ reason }) => reason.cause),
-      RunningClock.timeout(answerMillis),
-      Effect.mapError(failureOf)
+  answerOf(Context.get(client, SqlClient).unsafe<Row>(statement))
+
+const answerOf = <A>(query: Effect.Effect<A, SqlError>): Effect.Effect<A, Failure> =>
+  query.pipe(
+    Effect.mapError(({ reason }) => reason.cause),
+    RunningClock.timeout(answerMillis),
+    Effect.mapError(failureOf)
+  )
+
+/** Leaves a standby, because the next attempt would otherwise use the same connection. */
+const requirePrimary = (client: Context.Context<SqlClient>): Effect.Effect<void, Failure> =>
+  Effect.gen(function* () {
+    const connection = yield* Context.get(client, SqlClient).reserve
+    const isStandby = yield* connection
+      .execute("SELECT 1 WHERE pg_is_in_recovery()", [], undefined)
+      .pipe(
+        Effect.map((rows) => rows.length > 0),
+        Effect.catch((error) =>
+          ReadOnlyServer.isRefusal(error.reason.cause) ? Effect.succeed(true) : Effect.fail(error)
+        )
+      )
+    if (isStandby) yield* ReadOnlyServer.leave(connection, answerMillis)
+    return isStandby
+  }).pipe(
+    Effect.scoped,
+    answerOf,
+    Effect.flatMap((isStandby) =>
+      isStandby
+        ? Effect.fail(
+            new DatabaseAway({
+              message: "the URL leads to a read-only standby, not to the primary"
+            })
+          )
+        : Effect.void
     )
+  )
 
 /** Returns the first client that reaches a primary, and waits while the database is away. */
 const firstAccepted = Effect.fnUntraced(function* <Client extends Context.Context<SqlClient>>(
@@ -169,16 +209,14 @@ const firstAccepted = Effect.fnUntraced(function* <Client extends Context.Contex
   const attempt = Effect.gen(function* () {
     const refusals: Array<DatabaseRefused> = []
     for (const client of clients) {
-      const result = yield* Effect.result(ask(client, "SELECT 1 WHERE pg_is_in_recovery()"))
-      if (Result.isSuccess(result) && result.success.length === 0) return client
-      const failure = Result.isFailure(result)
-        ? result.failure
-        : new DatabaseAway({ message: "the URL leads to a read-only standby, not to the primary" })
+      const result = yield* Effect.result(requirePrimary(client))
+      if (Result.isSuccess(result)) return client
+      const { failure } = result
       if (failure._tag === "DatabaseAway") return yield* failure
       refusals.push(failure)
     }
     // If only one way got as far as the login, its refusal is the one to act on.
-    return yield* refusals.find(({ message }) => /password/.test(message)) ?? refusals.at(-1)!
+    return yield* refusals.find(({ message }) => message.endsWith(Remedy.login)) ?? refusals.at(-1)!
   })
   let warning: string | undefined
   const warn = ({ _tag, message }: Failure): Effect.Effect<void> => {
@@ -190,38 +228,10 @@ const firstAccepted = Effect.fnUntraced(function* <Client extends Context.Contex
   return yield* retry(Effect.tapError(attempt, warn), patienceMillis, isAway)
 })
 
-/** The causes that no retry mends, by their code and message. */
-const advice: ReadonlyArray<readonly [RegExp, string]> = [
-  [
-    /^ERR_TLS_CERT_ALTNAME_INVALID/,
-    "use a host name that the certificate has, or add sslmode=verify-ca with sslrootcert=FILE to the URL"
-  ],
-  [/^CERT_(HAS_EXPIRED|NOT_YET_VALID)/, "check the server's certificate and this machine's clock"],
-  [
-    /^\w*(CERT|SIGNATURE|INVALID_CA)\w* /,
-    "add sslrootcert=FILE to the URL, with the certificate of your provider's authority. sslmode=require without sslrootcert encrypts, but verifies nothing"
-  ],
-  [/^ERR_SSL_/, "check sslcert and sslkey in the URL"],
-  [
-    /does not support TLS/,
-    "turn on TLS at the server, or add sslmode=disable to the URL if you trust the network"
-  ],
-  [
-    /^28|password|SASL auth/i,
-    "check the user, the password and sslmode. The password belongs in the URL in SEALOG_DATABASE, or in --database-password-file"
-  ],
-  [/^3D000|no such database/, "create that database, or correct its name in the URL"],
-  [
-    /^(42501|3F000)/,
-    "the role must be allowed to create Sealog's tables, or to use them: see docs/reference/postgresql.md"
-  ],
-  [/^(22023|42704|42601)|unsupported startup parameter/, "check `options` in the URL"]
-]
-
 function failureOf(cause: unknown): Failure {
   const code = String(ErrorCode.of(cause) ?? "")
   const reason = PrintableText.inLine((cause instanceof Error && cause.message) || code)
-  const remedy = advice.find(([pattern]) => pattern.test(`${code} ${reason}`))?.[1]
+  const remedy = Remedy.of({ code, message: reason })
   return remedy === undefined
     ? new DatabaseAway({ message: `cannot reach the database: ${reason}` })
     : refuse(`cannot use the database: ${reason}; ${remedy}`)
