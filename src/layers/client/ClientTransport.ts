@@ -2,6 +2,7 @@
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
+import * as AccessFile from "../../domain/access/AccessFile.ts"
 import type { EndpointUnreachable } from "../../domain/api/Errors.ts"
 import type * as Target from "../../domain/api/Target.ts"
 import * as Endpoints from "./Endpoints.ts"
@@ -29,6 +30,14 @@ export class ClientTransport extends Context.Service<
   }
 >()("sealog/ClientWay") {}
 
+function adviceAfter(startMillis: number | undefined, waitMillis: number): string {
+  if (startMillis !== undefined)
+    return `the client has waited for its \`deadline\` of ${startMillis} ms`
+  return waitMillis === 0
+    ? "to wait for a node that starts later, pass the option `deadline`"
+    : `the client has waited for ${waitMillis / 1_000} s, the \`waitSeconds\` of its access file`
+}
+
 /** Connects to the first node that answers, or fails. */
 export const layer = ({
   credentials,
@@ -39,12 +48,8 @@ export const layer = ({
   Layer.effect(
     ClientTransport,
     Effect.gen(function* () {
-      const absenceAdvice =
-        startMillis === undefined
-          ? "to wait for a node that starts later, pass the option `deadline`"
-          : `the client has waited for its \`deadline\` of ${startMillis} ms`
       const way = yield* Endpoints.make(endpoints, {
-        absenceAdvice,
+        absenceAdvice: adviceAfter(startMillis, AccessFile.waitMillisAt(credentials, endpoints)),
         credentials,
         deadlineMillis,
         startMillis

@@ -4,17 +4,20 @@
  *
  * Before it sends a request, the client checks that the node responds. If the response to a write is lost,
  * the write is not sent again, and its caller learns that the outcome is unknown. If the response to a read
- * is lost, the read is sent again, provided that the client has several endpoints. This module never retries
- * a request for a client with a single endpoint. Closing the scope fails every call that still waits.
- * Proof: `test/layers/client/Endpoints.test.ts`.
+ * is lost, the read is sent again, provided that the client can reach several nodes. This module never
+ * retries a request for a client of a single node. Closing the scope fails every call that still waits.
+ *
+ * If the access file has a wait, each of its addresses may be *balanced*: a new connection to that address
+ * can reach another instance. Proof: `test/layers/client/Endpoints.test.ts`, `Balanced.test.ts`.
  */
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
+import * as Latch from "effect/Latch"
 import type { RpcClientError } from "effect/rpc/RpcClientError"
 import * as Scope from "effect/Scope"
 import * as Semaphore from "effect/Semaphore"
-import type { Credentials } from "../../domain/access/AccessFile.ts"
+import * as AccessFile from "../../domain/access/AccessFile.ts"
 import {
   ConnectionLost,
   closedClient,
@@ -26,6 +29,7 @@ import type * as Operations from "../../domain/api/Operations.ts"
 import * as Target from "../../domain/api/Target.ts"
 import { invariant } from "../../domain/Invariant.ts"
 import * as Limits from "../../domain/Limits.ts"
+import * as RunningClock from "../runtime/RunningClock.ts"
 import * as Dial from "../socket/Dial.ts"
 import * as LocalSocket from "../socket/LocalSocket.ts"
 import * as ClientTls from "../wire/ClientTls.ts"
@@ -33,12 +37,14 @@ import * as Connection from "../wire/Connection.ts"
 import * as RetrySchedule from "./RetrySchedule.ts"
 
 export interface Options {
-  /** The client's key and the cluster's fingerprint, from an access file. */
-  readonly credentials?: Credentials | undefined
+  /** The access file, or only its key and the cluster's fingerprint. */
+  readonly credentials?: AccessFile.Known | undefined
   /** How long a request is retried across nodes. The default is 30 s. */
   readonly deadlineMillis?: number | undefined
-  /** How long the first connection is retried. By default, it is tried once. */
+  /** How long the first connection is retried. The default is the access file's wait, or no retry. */
   readonly startMillis?: number | undefined
+  /** Runs once, if the first connection keeps failing and is still retried. */
+  readonly onWait?: ((waitMillis: number) => Effect.Effect<void>) | undefined
   /** Advice for the error of a first connection, unless a node had the wrong fingerprint. */
   readonly absenceAdvice?: string | undefined
   /** Opens a connection. The default uses a socket; the simulator uses its own network. */
@@ -85,6 +91,8 @@ export const closedUnanswered: ConnectionLost = new ConnectionLost(closing)
 /** A connection that is open or still being opened. Closing its scope closes the connection. */
 interface ConnectionSlot {
   readonly scope: Scope.Closeable
+  /** Closed while a call uses a connection to a balanced address. */
+  readonly isIdle: Latch.Latch
   connection: Connection.RpcConnection | undefined
 }
 
@@ -94,7 +102,7 @@ interface ConnectionSlot {
  */
 export const wayTo = (
   target: Target.Target,
-  credentials: Credentials | undefined
+  credentials: AccessFile.Credentials | undefined
 ): Dial.Connect => {
   if (Target.isLocalSocket(target)) return LocalSocket.dialled(target.path)
   return credentials === undefined
@@ -111,12 +119,40 @@ const accessHint =
  */
 const hintFor = (
   target: Target.Target,
-  credentials: Credentials | undefined,
+  credentials: AccessFile.Credentials | undefined,
   cause: string
 ): string =>
   Target.isLocalSocket(target) || credentials !== undefined || !cause.includes(Connection.closed)
     ? ""
     : accessHint
+
+/** Whether a client of `endpoints` can turn to another node, so that a retry may help. */
+export const hasSeveralNodes = (
+  endpoints: ReadonlyArray<Target.Target>,
+  credentials: Options["credentials"]
+): boolean => endpoints.length > 1 || AccessFile.waitMillisAt(credentials, endpoints) > 0
+
+/** Keeps `isIdle` closed while the connection has a call in flight. */
+function counted(
+  connection: Connection.RpcConnection,
+  isIdle: Latch.Latch
+): Connection.RpcConnection {
+  let callCount = 0
+  const add = (count: number): Effect.Effect<boolean> =>
+    Effect.suspend(() => {
+      callCount += count
+      return callCount === 0 ? isIdle.open : isIdle.close
+    })
+  return {
+    ...connection,
+    ask: (call) =>
+      Effect.acquireUseRelease(
+        add(1),
+        () => connection.ask(call),
+        () => add(-1)
+      )
+  }
+}
 
 /** Keeps one connection per endpoint, and opens it on demand. A connection that has ended is replaced. */
 const makeConnections = Effect.fnUntraced(function* (
@@ -130,7 +166,11 @@ const makeConnections = Effect.fnUntraced(function* (
   )
   const oneAtATime = yield* Semaphore.make(1)
   const slots = new Map<number, ConnectionSlot>()
-  const options = endpoints.length === 1 ? {} : { pingMillis }
+  const isBalanced = AccessFile.waitMillisAt(credentials, endpoints) > 0
+  // A balancer can lead to a dead machine. A second attempt then need not wait for the first to time out.
+  const placeCount = Math.max(endpoints.length, isBalanced ? 2 : 1)
+  const targetAt = (place: number): Target.Target => endpoints[place % endpoints.length]!
+  const options = placeCount === 1 ? {} : { pingMillis }
   let current = 0
 
   const openOf = (place: number) => {
@@ -143,11 +183,13 @@ const makeConnections = Effect.fnUntraced(function* (
     const ended = slots.get(place)
     if (ended !== undefined) yield* Scope.close(ended.scope, Exit.void)
     if (clientScope.state._tag === "Closed") return yield* clientClosed
-    const entry: ConnectionSlot = { scope: yield* Scope.fork(clientScope), connection: undefined }
+    const scope = yield* Scope.fork(clientScope)
+    const entry: ConnectionSlot = { scope, isIdle: Latch.makeUnsafe(true), connection: undefined }
     slots.set(place, entry)
-    const target = endpoints[place]!
+    const target = targetAt(place)
     const way = wayTo(target, credentials)
     entry.connection = yield* openConnection(Target.format(target), way, options).pipe(
+      Effect.map((connection) => (isBalanced ? counted(connection, entry.isIdle) : connection)),
       Scope.provide(entry.scope),
       Effect.onError((cause) => Scope.close(entry.scope, Exit.failCause(cause)))
     )
@@ -160,7 +202,7 @@ const makeConnections = Effect.fnUntraced(function* (
       return { place, connection }
     }).pipe(
       Effect.mapError(({ cause, endpoint }) => {
-        const hint = hintFor(endpoints[place]!, credentials, cause)
+        const hint = hintFor(targetAt(place), credentials, cause)
         return new EndpointUnreachable({ endpoint, cause: `${cause}${hint}` })
       })
     )
@@ -173,12 +215,12 @@ const makeConnections = Effect.fnUntraced(function* (
     const failures: Array<EndpointUnreachable> = []
     const from = (offset: number): ReturnType<typeof answeringAt> => {
       const hasFailed = Deferred.makeUnsafe<void>()
-      const place = (current + offset) % endpoints.length
+      const place = (current + offset) % placeCount
       const probe = Effect.tapError(answeringAt(place), (failure) => {
         failures[offset] = failure
         return Deferred.succeed(hasFailed, undefined)
       })
-      if (offset === endpoints.length - 1) return probe
+      if (offset === placeCount - 1) return probe
       const others = Deferred.await(hasFailed).pipe(
         Effect.timeoutOption(patienceMillis),
         Effect.andThen(Effect.suspend(() => from(offset + 1)))
@@ -212,8 +254,16 @@ const makeConnections = Effect.fnUntraced(function* (
         : Effect.succeed(connection)
     }),
     /** Moves on to the next endpoint. The old connection stays open for the calls that still use it. */
-    leave: (connection: Connection.RpcConnection) => {
-      if (slots.get(current)?.connection === connection) current = (current + 1) % endpoints.length
+    leave: (connection: Connection.RpcConnection): Effect.Effect<unknown> => {
+      const place = current
+      const slot = slots.get(place)
+      if (slot?.connection !== connection) return Effect.void
+      current = (place + 1) % placeCount
+      if (!isBalanced) return Effect.void
+      // Only a new connection can reach another instance.
+      slots.delete(place)
+      const close = Effect.andThen(slot.isIdle.await, Scope.close(slot.scope, Exit.void))
+      return Effect.forkIn(close, clientScope)
     }
   }
 })
@@ -224,7 +274,7 @@ function combineFailures(failures: ReadonlyArray<EndpointUnreachable>): Endpoint
   if (failures.some(({ cause }) => cause === closedClient)) return clientClosed
   if (others.length === 0) return first
   return new EndpointUnreachable({
-    endpoint: failures.map(({ endpoint }) => endpoint).join(", "),
+    endpoint: [...new Set(failures.map(({ endpoint }) => endpoint))].join(", "),
     // List each cause only once, because several nodes often fail for the same reason.
     cause: [...new Set(failures.map(({ cause }) => cause))].join(", ")
   })
@@ -251,27 +301,30 @@ const makeWarnOfAccess = () => {
   }
 }
 
-/** Connects to the cluster, and fails if no node can be reached. The connections close with the scope. */
-export const make = Effect.fnUntraced(function* (
-  endpoints: ReadonlyArray<Target.Target>,
-  {
-    absenceAdvice,
-    deadlineMillis = Limits.retryMillisDefault,
-    startMillis = 0,
-    ...options
-  }: Options = {}
+/** Retries a first connection for `startMillis`. An attempt fails with the failure of each endpoint. */
+export const retryStart: <A>(
+  attempt: Effect.Effect<A, ReadonlyArray<EndpointUnreachable>>,
+  startMillis: number,
+  options: Pick<Options, "absenceAdvice" | "onWait">
+) => Effect.Effect<A, EndpointUnreachable> = Effect.fnUntraced(function* (
+  attempt,
+  startMillis,
+  { absenceAdvice, onWait }
 ) {
-  const {
-    connected,
-    current: currentConnection,
-    firstToAnswer,
-    leave
-  } = yield* makeConnections(endpoints, options)
+  const now = yield* RunningClock.now
+  // A balancer often tries a standby first, which is not worth a message.
+  const quietUntil = now() + patienceMillis
+  const reportWait = yield* Effect.cached(onWait?.(startMillis) ?? Effect.void)
+  const warnOfAccess = makeWarnOfAccess()
+  const report = Effect.fnUntraced(function* (failures: ReadonlyArray<EndpointUnreachable>) {
+    if (startMillis === 0) return
+    yield* warnOfAccess(failures)
+    if (mayPass(failures) && now() >= quietUntil) yield* reportWait
+  })
   // One more pause lets the last attempt begin only after the whole time has passed.
   const retryMillis = startMillis === 0 ? 0 : startMillis + RetrySchedule.pauseMillis.max
-  const warnOfAccess = startMillis === 0 ? () => Effect.void : makeWarnOfAccess()
-  yield* firstToAnswer.pipe(
-    Effect.tapError(warnOfAccess),
+  return yield* attempt.pipe(
+    Effect.tapError(report),
     Effect.retry({ schedule: yield* RetrySchedule.until(retryMillis), while: mayPass }),
     Effect.mapError((failures) => {
       const failure = combineFailures(failures)
@@ -280,6 +333,39 @@ export const make = Effect.fnUntraced(function* (
       return new EndpointUnreachable({ endpoint, cause: `${cause}; ${absenceAdvice}` })
     })
   )
+})
+
+/**
+ * Returns every `HOST:PORT` that the client has for its cluster. A `SOCKET` ignores the access file, which
+ * may then belong to another cluster.
+ */
+function addressesOf(
+  endpoints: ReadonlyArray<Target.Target>,
+  credentials: Options["credentials"]
+): { readonly addresses?: ReadonlyArray<string> } {
+  const given = endpoints.filter((target) => !Target.isLocalSocket(target))
+  const listed = given.length === endpoints.length ? (credentials?.endpoints ?? []) : []
+  return { addresses: [...given, ...listed].map(Target.format) }
+}
+
+/** Connects to the cluster, and fails if no node can be reached. The connections close with the scope. */
+export const make = Effect.fnUntraced(function* (
+  endpoints: ReadonlyArray<Target.Target>,
+  options: Options = {}
+) {
+  const {
+    credentials,
+    deadlineMillis = Limits.retryMillisDefault,
+    startMillis = AccessFile.waitMillisAt(credentials, endpoints)
+  } = options
+  const {
+    connected,
+    current: currentConnection,
+    firstToAnswer,
+    leave
+  } = yield* makeConnections(endpoints, options)
+  yield* retryStart(firstToAnswer, startMillis, options)
+  const hasOneNode = !hasSeveralNodes(endpoints, credentials)
 
   const scope = yield* Effect.scope
   /** A connection does not know who has ended it. */
@@ -291,23 +377,22 @@ export const make = Effect.fnUntraced(function* (
   ) =>
     Effect.flatMap(connected, (connection) => {
       const answer = Effect.mapError(connection.ask(call), withTrueCause)
-      if (endpoints.length === 1) return answer
+      if (hasOneNode) return answer
       // If the node goes silent, stop waiting, so that the request can be retried on another node. The
       // exception is a write that is unsafe to repeat. Only this node's answer can reveal the outcome of that
       // write, so keep waiting for the answer.
       const response =
         repeat === "ifNotProposed" ? answer : Effect.raceFirst(answer, connection.silence)
-      return Effect.tapError(response, (failure) => {
-        if (isNodeFailure(failure as Failure)) leave(connection)
-        return Effect.void
-      })
+      return Effect.tapError(response, (failure) =>
+        isNodeFailure(failure as Failure) ? leave(connection) : Effect.void
+      )
     })
   const ask = <A, E, R>(
     repeat: Repeat,
     call: (rpc: Connection.Rpc) => Effect.Effect<A, E | RpcClientError, R>
   ): Effect.Effect<A, Exclude<E, RpcClientError> | CallFailure, R> => {
     const attempt = once(repeat, call)
-    if (endpoints.length === 1 || repeat === "never") return attempt
+    if (hasOneNode || repeat === "never") return attempt
     return Effect.flatMap(RetrySchedule.until(deadlineMillis), (schedule) =>
       Effect.retry(attempt, {
         schedule,
@@ -317,7 +402,8 @@ export const make = Effect.fnUntraced(function* (
   }
 
   return {
-    /** Sends one request. If there are several endpoints, retries it as far as `repeat` allows. */
+    ...addressesOf(endpoints, credentials),
+    /** Sends one request. If there are several nodes, retries it as far as `repeat` allows. */
     ask,
     /** Returns the current node's `HOST:PORT`. Returns `undefined` if disconnected or using a Unix socket. */
     endpoint: () => {

@@ -26,8 +26,8 @@ import * as Endpoints from "./Endpoints.ts"
 import * as Pages from "./Pages.ts"
 
 /**
- * Connects to the first node that responds, or fails. Each node gets one attempt. The connections close
- * with the scope. With several endpoints, the client keeps working while any of the nodes is up.
+ * Connects to the first node that responds, or fails. The connections close with the scope.
+ * With several endpoints, the client keeps working while any of the nodes is up.
  */
 export const connect = Effect.fnUntraced(function* (
   endpoints: Target.Target | ReadonlyArray<Target.Target>,
@@ -43,9 +43,11 @@ export type Client = ReturnType<typeof clientOf>
  * Builds the client that the command line uses, with one method per request, on top of an `Endpoints`
  * connection.
  */
-export const clientOf = ({ ask, endpoint }: Endpoints.Sender) => {
+export const clientOf = ({ addresses = [], ask, endpoint }: Endpoints.Sender) => {
   const call = Calls.make({ ask })
   return {
+    /** Every `HOST:PORT` that the client has for its cluster. */
+    addresses,
     call,
     /** Returns the current node's `HOST:PORT`. Returns `undefined` if disconnected or using a Unix socket. */
     endpoint,

@@ -49,7 +49,8 @@ export interface Options {
   readonly access?: Redacted.Redacted<string> | undefined
   /**
    * How long a request is retried through elections and lost connections. Default: 30 s. If you pass this
-   * option, the client also waits this long for a node that has not started yet.
+   * option, the client also waits this long for a node that has not started yet, instead of the
+   * `waitSeconds` of its access file.
    */
   readonly deadline?: Duration.Input | undefined
 }
@@ -67,9 +68,13 @@ const problems = {
 /** The client's options are invalid. No node was contacted. */
 export class ClientOptionsInvalid extends ReadableError.Tagged("ClientOptionsInvalid")<{
   readonly reason: keyof typeof problems
+  /** The mistake in an edited access file. It never quotes the file. */
+  readonly detail?: string
 }> {
   override get message() {
-    return problems[this.reason]
+    return this.detail === undefined
+      ? problems[this.reason]
+      : `the access file cannot be used: ${this.detail}`
   }
 }
 
@@ -103,8 +108,12 @@ const decodeOptions = Effect.fnUntraced(function* ({
   }
   if (access !== undefined && !Redacted.isRedacted(access)) return yield* invalid("access")
   if (!isTextList(endpoints ?? [])) return yield* invalid("endpoint")
-  const file = access && AccessFile.parse(new TextEncoder().encode(Redacted.value(access)))
-  if (access !== undefined && file === undefined) return yield* invalid("access")
+  const bytes = access && new TextEncoder().encode(Redacted.value(access))
+  const file = bytes && AccessFile.parse(bytes)
+  if (bytes !== undefined && file === undefined) {
+    const detail = AccessFile.slipIn(bytes)
+    return yield* new ClientOptionsInvalid({ reason: "access", ...(detail && { detail }) })
+  }
   const targets = endpoints?.map(Target.ofInput) ?? file?.endpoints ?? []
   const validTargets = targets.filter((target) => target !== undefined)
   if (validTargets.length < targets.length) return yield* invalid("endpoint")
@@ -125,7 +134,7 @@ const decodeOptions = Effect.fnUntraced(function* ({
 
 /**
  * Provides the services of a cluster over the network. Connects to the first node that answers. If no node
- * answers, the layer fails within seconds, unless you pass `deadline`.
+ * answers, the layer fails within seconds, unless you pass `deadline` or the access file has `waitSeconds`.
  *
  * Each use of the layer creates a client with its own services, so one program can use several clusters.
  *

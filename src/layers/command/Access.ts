@@ -3,18 +3,21 @@
  *
  * Proof: `test/e2e/Access.test.ts`, `test/layers/command/Slips.test.ts`.
  */
+import * as Cause from "effect/Cause"
 import * as Argument from "effect/cli/Argument"
 import * as Command from "effect/cli/Command"
 import * as Flag from "effect/cli/Flag"
 import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
+import * as FileSystem from "effect/FileSystem"
+import * as Option from "effect/Option"
 import * as Redacted from "effect/Redacted"
+import * as FailureMeaning from "../../domain/api/FailureMeaning.ts"
 import type { SuccessOf } from "../../domain/api/Operations.ts"
-import * as Target from "../../domain/api/Target.ts"
 import * as Endpoint from "../../domain/Endpoint.ts"
 import { type Grant, roles } from "../../domain/grants/Access.ts"
 import type { FileState } from "../../domain/grants/UsedClusterKeys.ts"
-import { namePattern } from "../../domain/Ids.ts"
+import { namePattern, type Pin } from "../../domain/Ids.ts"
 import * as Limits from "../../domain/Limits.ts"
 import * as GrantAccess from "../operations/GrantAccess.ts"
 import * as NewFile from "../operations/NewFile.ts"
@@ -47,10 +50,32 @@ const name = Argument.String("NAME").pipe(
 const loopbackHint =
   "; the nodes listen on this machine only. To serve remote clients, restart the nodes with another --listen address"
 
-/** A node on a database does not know its standbys, so a new file gets every address that the caller has. */
-const givenEndpoints = Effect.fnUntraced(function* ({ access, endpoint }: Client.ConnectionFlags) {
-  const targets = endpoint ?? (access === undefined ? [] : (yield* Client.read(access)).endpoints)
-  return targets.filter((target) => !Target.isLocalSocket(target)).map(Target.format)
+/**
+ * Saves the file before the grant, and keeps it unless the grant has certainly failed. The file holds the
+ * only copy of the key, and a first grant locks out every caller without a file.
+ */
+const grantInto = Effect.fnUntraced(function* (
+  path: string,
+  { commit, fileFor }: GrantAccess.Prepared,
+  expected: Pin | undefined
+) {
+  const remove = Effect.ignore((yield* FileSystem.FileSystem).remove(path))
+  const save = (fingerprint: Pin | undefined) =>
+    NewFile.write(path, (write) =>
+      fingerprint ? write(Buffer.from(Redacted.value(fileFor(fingerprint)))) : Effect.void
+    ).pipe(Effect.mapError((cause) => new AccessFileFailure({ path, cause })))
+  const keep = Output.complain(
+    `access may have been granted, so ${path} is kept; test it with \`sealog status --access ${path}\`. If that is denied, delete the file, and add the client again`
+  )
+  yield* save(expected)
+  const fingerprint = yield* Effect.onError(Progress.untilAnswered(commit), (cause) => {
+    const failure = Option.getOrUndefined(Cause.findErrorOption(cause))
+    const isUnknown = failure === undefined || FailureMeaning.isOutcomeUnknown(failure)
+    return isUnknown && expected !== undefined ? keep : remove
+  })
+  // The connected node may lag behind a new cluster key, and an early release reports none.
+  if (fingerprint !== expected)
+    yield* Effect.uninterruptible(Effect.andThen(remove, save(fingerprint)))
 })
 
 const add = Command.make(
@@ -79,22 +104,10 @@ const add = Command.make(
   },
   Effect.fnUntraced(function* ({ name, out: path, prefix, role, ...options }) {
     const client = yield* Client.connect(options)
-    const [first, ...others] = yield* GrantAccess.endpointsOf(client)
-    const standbys = (yield* client.status).isInDatabase ? yield* givenEndpoints(options) : []
-    const rest = new Set([...others, ...standbys].filter((endpoint) => endpoint !== first))
-    const endpoints = [first, ...rest] as const
     const request = { name, role, prefix: prefix ?? "" }
-    // Create the file first, so that no access is granted if the file cannot be created.
-    yield* NewFile.write(path, (write) =>
-      Effect.flatMap(
-        Progress.untilAnswered(GrantAccess.run(client, request, endpoints)),
-        (access) => write(Buffer.from(Redacted.value(access)))
-      )
-    ).pipe(
-      Effect.mapError((cause) =>
-        cause._tag === "PlatformError" ? new AccessFileFailure({ path, cause }) : cause
-      )
-    )
+    const prepared = yield* GrantAccess.prepare(client, request)
+    yield* grantInto(path, prepared, (yield* client.encryptionStatus).fingerprint)
+    const { endpoints } = prepared
     const wording = { option: "--prefix", removal: `run \`sealog access remove ${name}\`` }
     const warning = prefix === undefined ? undefined : GrantAccess.warningOf(request, wording)
     if (warning !== undefined) yield* Output.complain(`warning: ${warning}`)

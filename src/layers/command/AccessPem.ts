@@ -8,10 +8,11 @@ import * as Argument from "effect/cli/Argument"
 import * as Command from "effect/cli/Command"
 import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
-import type { AccessFile } from "../../domain/access/AccessFile.ts"
+import * as AccessFile from "../../domain/access/AccessFile.ts"
 import { EndpointUnreachable } from "../../domain/api/Errors.ts"
 import * as Endpoint from "../../domain/Endpoint.ts"
 import * as NodeKey from "../../domain/peer/NodeKey.ts"
+import * as Endpoints from "../client/Endpoints.ts"
 import * as NewFile from "../operations/NewFile.ts"
 import * as SystemReason from "../operations/SystemReason.ts"
 import * as NodeTls from "../socket/NodeTls.ts"
@@ -33,9 +34,9 @@ export class PemFileFailure extends Data.TaggedError("PemFileFailure")<{
  * Fetches the cluster's certificate from the first node that answers. An impostor cannot supply a
  * certificate, because the handshake checks the fingerprint in the access file.
  */
-const clusterCertificate = ({ endpoints, ...credentials }: AccessFile) => {
+const clusterCertificate = (file: AccessFile.AccessFile) => {
   const certificateAt = (endpoint: Endpoint.Endpoint) =>
-    ClientTls.met(credentials, endpoint).pipe(
+    ClientTls.met(file, endpoint).pipe(
       Effect.map(({ certificate, socket }) => {
         socket.destroy()
         return certificate.toString()
@@ -45,7 +46,12 @@ const clusterCertificate = ({ endpoints, ...credentials }: AccessFile) => {
           new EndpointUnreachable({ endpoint: Endpoint.format(endpoint), cause })
       )
     )
-  return Effect.firstSuccessOf(endpoints.map(certificateAt))
+  // With success and failure swapped, the first certificate ends the loop, and the failures are collected.
+  const attempt = Effect.flip(
+    Effect.forEach(file.endpoints, (at) => Effect.flip(certificateAt(at)))
+  )
+  const waitMillis = AccessFile.waitMillisAt(file, file.endpoints)
+  return Endpoints.retryStart(attempt, waitMillis, { onWait: Client.reportWait })
 }
 
 export const command = Command.make(

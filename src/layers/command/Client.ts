@@ -82,21 +82,29 @@ const cures = {
 export class AccessFileUnusable extends Data.TaggedError("AccessFileUnusable")<{
   readonly path: string
   readonly reason: keyof typeof cures
+  readonly slip?: string | undefined
 }> {
   override get message() {
-    return `the access file ${this.path} cannot be used: ${cures[this.reason]}`
+    return `the access file ${this.path} cannot be used: ${this.slip ?? cures[this.reason]}`
   }
 }
 
 const decode = (content: Buffer) => {
   const file = content.length > AccessFile.bytesMax ? undefined : AccessFile.parse(content)
-  return file === undefined ? Result.fail({ reason: "notMade" as const }) : Result.succeed(file)
+  if (file !== undefined) return Result.succeed(file)
+  const detail = AccessFile.slipIn(content)
+  return Result.fail({ reason: "notMade" as const, ...(detail && { detail }) })
 }
 
 export const read = (path: string): Effect.Effect<AccessFile.AccessFile, AccessFileUnusable> =>
   SecretFile.read(path, AccessFile.bytesMax, decode).pipe(
     Effect.mapBoth({
-      onFailure: ({ reason }) => new AccessFileUnusable({ path: PathText.of(path), reason }),
+      onFailure: ({ detail, reason }) =>
+        new AccessFileUnusable({
+          path: PathText.of(path),
+          reason,
+          slip: reason === "notMade" ? detail : undefined
+        }),
       onSuccess: ({ value }) => value
     })
   )
@@ -113,6 +121,11 @@ const withDefaultHint = ({ cause, endpoint }: EndpointUnreachable) =>
     cause: `${cause}; this is the default address. To reach another node, pass --endpoint or --access, or set ${Flags.endpointVariable}`
   })
 
+export const reportWait = (waitMillis: number): Effect.Effect<void> =>
+  Output.complain(
+    `no instance answers yet; waiting up to ${waitMillis / 1_000} s, the waitSeconds of the access file`
+  )
+
 /**
  * Connects to the nodes in `--endpoint`. Without that flag, uses the addresses in the access file, or else
  * the default address.
@@ -126,11 +139,11 @@ const openConnection = Effect.fnUntraced(function* ({ access, endpoint }: Connec
     return yield* new ConfigFile.ConfigFileInvalid(unreadable)
   const targets = named ?? [yield* DefaultTarget]
   if (access !== undefined) yield* warnOfSocket(access, targets)
-  const open = Endpoints.make(targets, { credentials: file })
+  const open = Endpoints.make(targets, { credentials: file, onWait: reportWait })
   const way = yield* named === undefined ? Effect.mapError(open, withDefaultHint) : open
   const reportConnected = yield* QuorumDiagnosis.Connected
-  reportConnected(Effect.map(open, RpcClientSocket.clientOf))
-  return { targets, way }
+  reportConnected(RpcClientSocket.connect(targets, { credentials: file }))
+  return { hasSeveralNodes: Endpoints.hasSeveralNodes(targets, file), way }
 })
 
 /**
@@ -165,13 +178,13 @@ export const connectTo = Effect.fnUntraced(function* (
 const deadlineMillis = Limits.retryMillisDefault
 
 /**
- * Returns a client whose writes are applied at most once. With several addresses, the client retries a write
- * that was rejected temporarily, because another node might accept the write. With a single address, the
+ * Returns a client whose writes are applied at most once. With several nodes, the client retries a write
+ * that was rejected temporarily, because another node might accept the write. With a single node, the
  * client retries only a write whose outcome is unknown.
  */
 export const connectToWrite = Effect.fnUntraced(function* (options: ConnectionFlags) {
-  const { targets, way } = yield* openConnection(options)
-  const writes = yield* KeyWrites.make(way, { deadlineMillis, isPatient: targets.length > 1 })
+  const { hasSeveralNodes, way } = yield* openConnection(options)
+  const writes = yield* KeyWrites.make(way, { deadlineMillis, isPatient: hasSeveralNodes })
   const raiseRevision = KvStoreClient.raiseRevisionBy(Calls.make(way), { deadlineMillis })
   return { ...writes, raiseRevision }
 })

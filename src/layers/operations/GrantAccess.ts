@@ -9,9 +9,10 @@ import { randomBytes } from "node:crypto"
 import * as Effect from "effect/Effect"
 import * as Redacted from "effect/Redacted"
 import * as AccessFile from "../../domain/access/AccessFile.ts"
+import * as FailureMeaning from "../../domain/api/FailureMeaning.ts"
 import { type Grant, roles, usesKeys } from "../../domain/grants/Access.ts"
 import { ClientNameInvalid, GrantInvalid, NoClientAddress } from "../../domain/grants/Errors.ts"
-import { namePattern } from "../../domain/Ids.ts"
+import { namePattern, type Pin } from "../../domain/Ids.ts"
 import * as Limits from "../../domain/Limits.ts"
 import * as PrintableText from "../../domain/PrintableText.ts"
 import * as JoinSecret from "../../domain/peer/JoinSecret.ts"
@@ -58,30 +59,58 @@ export interface Revoked {
 /** The errors of `revokeAccess`. It is safe to run the procedure again. */
 export type RevokeFailure = ClientNameInvalid | Effect.Error<ReturnType<Client["removeAccess"]>>
 
-type Endpoints = AccessFile.Content["endpoints"]
-
 /** A grant without its pin. An empty prefix allows all keys. */
 type Request = Pick<Grant, "name" | "role"> & { readonly prefix: string }
 
-/** Returns the addresses at which members serve clients, plus the address that `client` dialled. */
-export const endpointsOf = Effect.fnUntraced(function* (client: Client) {
+/**
+ * Returns how a new client reaches the cluster: the addresses at which members serve clients, and the address
+ * that `client` dialled. A node on a database does not know its standbys, so there the new client gets every
+ * address that `client` has, and waits for a takeover.
+ */
+const routeOf = Effect.fnUntraced(function* (client: Client) {
   const members = yield* client.members
-  const known = [...members.map(({ endpoint }) => endpoint), client.endpoint()]
+  const { isInDatabase = false } = yield* client.status
+  const standbys = isInDatabase ? client.addresses : []
+  const known = [...members.map(({ endpoint }) => endpoint), client.endpoint(), ...standbys]
   const [first, ...others] = new Set(known.filter((endpoint) => endpoint !== undefined))
-  return first === undefined ? yield* new NoClientAddress() : ([first, ...others] as Endpoints)
+  if (first === undefined) return yield* new NoClientAddress()
+  const endpoints = [first, ...others] as const
+  return { endpoints, ...(isInDatabase && { waitSeconds: AccessFile.waitSecondsDefault }) }
 })
 
-/** Returns the access file. Every attempt sends the same key, so a retry after a lost answer succeeds. */
-export const run = Effect.fnUntraced(function* (
-  client: Client,
-  { name, prefix, role }: Request,
-  endpoints: Endpoints
-) {
-  const { key, text: secret } = JoinSecret.make(randomBytes(NodeKey.seedBytes))
-  const grant: Grant = { name, role, prefix: Buffer.from(prefix), pin: NodeKey.pinOf(key) }
-  const { fingerprint } = yield* untilKnown(client, client.addAccess(grant))
-  return Redacted.make(AccessFile.format({ name, endpoints, fingerprint, secret }))
+/**
+ * Returns the cluster's fingerprint. Every attempt sends the same pin, so a retry after a lost answer grants
+ * nothing twice. A refused retry leaves the outcome unknown: the first grant denies an anonymous caller.
+ */
+const send = Effect.fnUntraced(function* (client: Client, grant: Grant) {
+  const request = client.addAccess(grant)
+  let lost: Effect.Error<typeof request> | undefined
+  const attempt = Effect.mapError(request, (failure) => {
+    if (FailureMeaning.isOutcomeUnknown(failure)) lost = failure
+    return failure
+  })
+  const { fingerprint } = yield* Effect.mapError(untilKnown(client, attempt), (last) =>
+    last._tag === "AccessRefused" && last.reason === "nameTaken" ? last : (lost ?? last)
+  )
+  return fingerprint
 })
+
+/** Generates a client's key. Nothing is granted until `commit` runs, which returns the fingerprint. */
+export const prepare = Effect.fnUntraced(function* (
+  client: Client,
+  { name, prefix, role }: Request
+) {
+  const route = yield* routeOf(client)
+  const { key, text: secret } = JoinSecret.make(randomBytes(NodeKey.seedBytes))
+  return {
+    endpoints: route.endpoints,
+    commit: send(client, { name, role, prefix: Buffer.from(prefix), pin: NodeKey.pinOf(key) }),
+    fileFor: (fingerprint: Pin): Redacted.Redacted<string> =>
+      Redacted.make(AccessFile.format({ name, ...route, fingerprint, secret }))
+  }
+})
+
+export type Prepared = Effect.Success<ReturnType<typeof prepare>>
 
 /** How the command or a program spells the option and the removal of a client. */
 interface Wording {
@@ -129,8 +158,8 @@ const fromProgram = Effect.fnUntraced(function* (client: Client, options: Option
   if (!isName(name)) return yield* new ClientNameInvalid()
   if (reason !== undefined) return yield* new GrantInvalid({ reason })
   const request = { name, role, prefix: prefix || "" }
-  const endpoints = yield* endpointsOf(client)
-  const access = yield* run(client, request, endpoints)
+  const { commit, endpoints, fileFor } = yield* prepare(client, request)
+  const access = fileFor(yield* commit)
   const wording = { option: "`prefix` of grantAccess", removal: `call revokeAccess("${name}")` }
   const warning = prefix && warningOf(request, wording)
   if (warning) yield* Effect.logWarning(warning)

@@ -49,4 +49,36 @@ describe("an access file", () => {
     ]
     for (const one of broken) expect(AccessFile.parse(Buffer.from(one)), one).toBeUndefined()
   })
+
+  it.each([
+    ["endpoints", ["http://a:1"]],
+    ["endpoints", ["a:1,b:1"]],
+    ["endpoints", [secret]],
+    ["endpoints", "a:1"],
+    ["endpoints", []],
+    ["endpoints", undefined],
+    ["waitSeconds", "30"],
+    ["waitSeconds", -1],
+    ["fingerprint", secret]
+  ])("names a slip in %s, and never the secret (%#)", (field, value) => {
+    const bytes = Buffer.from(AccessFile.format({ ...content, [field]: value }))
+    expect(AccessFile.parse(bytes)).toBeUndefined()
+    expect(AccessFile.slipIn(bytes)).toContain(`\`${field}\` must be`)
+    expect(AccessFile.slipIn(bytes)).not.toContain(secret)
+  })
+
+  it("blames no field for a path or a truncated file, but shows the form after a lost quote", () => {
+    for (const other of ["./app.access", text.slice(0, -4), "{}"])
+      expect(AccessFile.slipIn(Buffer.from(other))).toBeUndefined()
+    expect(AccessFile.slipIn(Buffer.from(text.replace('"10.', "10.")))).toMatch(/JSON.*HOST:PORT/)
+  })
+
+  it("has a wait of at most five minutes, and only at its own addresses", () => {
+    const file = AccessFile.parse(Buffer.from(AccessFile.format({ ...content, waitSeconds: 1e9 })))!
+    expect(AccessFile.waitMillisAt(file, file.endpoints)).toBe(300_000)
+    expect(AccessFile.waitMillisAt(file, [{ host: "::1", port: 7070 }])).toBe(300_000)
+    for (const other of [{ host: "::1", port: 1 }, { path: "./SOCKET" }])
+      expect(AccessFile.waitMillisAt(file, [...file.endpoints, other])).toBe(0)
+    expect(AccessFile.waitMillisAt(AccessFile.parse(Buffer.from(text)), file.endpoints)).toBe(0)
+  })
 })
