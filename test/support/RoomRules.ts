@@ -27,7 +27,7 @@ export const rooms: Readonly<Record<string, ReadonlyArray<string>>> = {
   admission: ["client", "encryption", "peer"],
   engine: ["encryption"],
   front: ["socket", "wire", "rpc"],
-  "database-log": ["storage", "engine"],
+  "database-log": ["storage", "telemetry", "engine"],
   node: [
     "administration",
     "cutover",

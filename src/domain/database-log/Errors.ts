@@ -145,3 +145,23 @@ export class SharedLogNotSealed extends ReadableError.WithSchema<SharedLogNotSea
     return `cannot open the log as sealed: ${sealingAdvice[this.reason]}`
   }
 }
+
+/** The holder of a service's seat must close its node. */
+export class SeatLost extends ReadableError.Tagged("SeatLost") {
+  override readonly message = "another process has taken the log's seat"
+}
+
+/** A standby could not open the log that the holder serves. */
+export class StandbyUnfit extends ReadableError.Tagged("StandbyUnfit")<{
+  readonly reason: "level" | "noKek" | "wrongKek"
+  readonly level: number
+  readonly levelMax: number
+}> {
+  override get message(): string {
+    if (this.reason === "level")
+      return `the log has level ${this.level}, but this release reads only levels up to ${this.levelMax}; run the release that serves the log`
+    const problem =
+      this.reason === "noKek" ? "this instance has no KEK" : "this instance's KEK does not open it"
+    return `the log is encrypted, and ${problem}; start the instance with the log's KEK. The running instance is not affected`
+  }
+}

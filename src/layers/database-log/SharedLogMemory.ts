@@ -14,6 +14,7 @@ import {
   SharedLogTrimmed,
   SharedLogUnavailable
 } from "../../domain/database-log/Errors.ts"
+import { recordName as seat } from "../../domain/database-log/Seat.ts"
 import * as Entry from "../../domain/raft/Entry.ts"
 import * as Position from "../../domain/raft/Position.ts"
 import {
@@ -163,7 +164,7 @@ function applyBegin(log: string, stored: StoredLog, lead: Lead, after: Position.
     head: { ...head, last: after, trimmed: after },
     commits: 0,
     entries: new StoredEntries(),
-    records: new Map([[moving, Rules.isMoving]]),
+    records: new Map([...records].filter(([name]) => name === seat)).set(moving, Rules.isMoving),
     snapshot: undefined
   }
 }

@@ -34,15 +34,14 @@ export const make: (options: Options) => Effect.Effect<Place, DatabaseRefused> =
       const message = `${directory} was used with a database; pass --database, or choose an empty directory`
       return yield* new DatabaseRefused({ message })
     }
-    let current = options
-    return {
-      open: (parts) => open(current, parts),
+    const later = { ...options, rebuildState: false, forgetRollback: false }
+    return Effect.fnUntraced(function* (serve) {
       // The limit of one automatic rebuild a day bounds the reopenings.
-      afterFailure: (error) => {
-        current = { ...options, rebuildState: false, forgetRollback: false }
-        return error instanceof MustReopen ? Effect.void : Effect.fail(error)
+      for (let current = options; ; current = later) {
+        const error = yield* Effect.flip(serve((parts) => open(current, parts)))
+        if (!(error instanceof MustReopen)) return yield* Effect.fail(error)
       }
-    } satisfies Place
+    }) satisfies Place
   }
 )
 

@@ -59,17 +59,17 @@ export interface Opened {
   readonly node: Context.Context<Services>
   readonly peerAddress?: Endpoint.Endpoint | undefined
   /** The place's own background tasks. They start after the ready line, on the services of `NodeFront`. */
-  readonly tasks: Layer.Layer<never, Error, Services>
+  readonly tasks?: Layer.Layer<never, Error, Services>
   /** Fails once the node must close, although it has not halted. */
   readonly ousted?: Effect.Effect<never, Error>
 }
 
-/** Where the log is. */
-export interface Place {
-  readonly open: (parts: Parts) => Effect.Effect<Opened, Error, Scope.Scope>
-  /** Returns if the process should open the node again. Otherwise, fails with the error of its exit. */
-  readonly afterFailure: (error: Error) => Effect.Effect<void, Error>
-}
+export type Open = (parts: Parts) => Effect.Effect<Opened, Error, Scope.Scope>
+
+/** Where the log is. A place calls `serve` for each opening, and fails with the error of the exit. */
+export type Place = (
+  serve: (open: Open) => Effect.Effect<never, Error>
+) => Effect.Effect<never, Error>
 
 export interface Process {
   readonly releaseLog: Effect.Effect<void>
@@ -79,16 +79,16 @@ export interface Process {
 
 export const run: (
   options: ServeOptions,
-  place: Place,
+  open: Open,
   process: Process
-) => Effect.Effect<never, Error> = Effect.fnUntraced(function* (options, place, process) {
+) => Effect.Effect<never, Error> = Effect.fnUntraced(function* (options, open, process) {
   const listen = yield* Serving.listenOf({ ...options, hasKek: KekSource.isGiven(options) })
   const kek = Layer.provide(KekWait.layer, yield* KekSource.layerOf(options))
   const clientAddress = yield* Deferred.make<string | undefined>()
   const { health, metrics, opened } = yield* Metrics.make(options)
   // Build the node before its client socket. Shutdown runs in reverse order, so the socket closes first.
   const { node, ousted, peerAddress, tasks } = yield* Effect.mapError(
-    place.open({
+    open({
       kek,
       settings: settingsOf(options),
       beginSealed: !options.beginInPlaintext,
@@ -126,7 +126,7 @@ export const run: (
     metricsListen: metricsServer?.address
   }
   yield* process.releaseLog
-  const backgroundTasks = Layer.merge(tasks, Descriptors.watch(Descriptors.reader()))
+  const backgroundTasks = Layer.merge(tasks ?? Layer.empty, Descriptors.watch(Descriptors.reader()))
   yield* Layer.build(backgroundTasks).pipe(Effect.provideContext(front))
   return yield* Effect.raceFirst(awaitHalt, ousted ?? Effect.never)
 }, Effect.scoped)

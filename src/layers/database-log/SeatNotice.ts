@@ -5,19 +5,18 @@
  */
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
-import type * as Seat from "../../../domain/database-log/Seat.ts"
-import type { Incarnation } from "../../../domain/Ids.ts"
-import { LevelLimit } from "../../../services/administration/LevelLimit.ts"
-import { Keystore } from "../../../services/encryption/Keystore.ts"
-import { AppliedState } from "../../../services/engine/AppliedState.ts"
-import { Sidecar } from "../../../services/engine/Sidecar.ts"
-import * as DatabaseNode from "../../node/DatabaseNode.ts"
-import { DatabaseRefused } from "../Failure.ts"
+import { StandbyUnfit } from "../../domain/database-log/Errors.ts"
+import type * as Seat from "../../domain/database-log/Seat.ts"
+import { type Incarnation, NodeName } from "../../domain/Ids.ts"
+import { LevelLimit } from "../../services/administration/LevelLimit.ts"
+import { Keystore } from "../../services/encryption/Keystore.ts"
+import { AppliedState } from "../../services/engine/AppliedState.ts"
+import { Sidecar } from "../../services/engine/Sidecar.ts"
+
+export type Needs = AppliedState | Keystore | Sidecar
 
 /** Returns the effect that gives the holder's current notice. Its probe follows the log's KEKs. */
-export function of(
-  node: Context.Context<AppliedState | Keystore | Sidecar>
-): Effect.Effect<Seat.Notice> {
+export function of(node: Context.Context<Needs>): Effect.Effect<Seat.Notice> {
   const keystore = Context.get(node, Keystore)
   let drawn: { readonly beside: Uint8Array; readonly notice: Seat.Notice } | undefined
   return Effect.gen(function* () {
@@ -38,12 +37,12 @@ export function of(
 export const requireFit: (
   notice: Seat.Notice,
   keystore: Keystore["Service"]
-) => Effect.Effect<void, Error> = Effect.fnUntraced(function* ({ level = 0, probe }, keystore) {
+) => Effect.Effect<void, StandbyUnfit> = Effect.fnUntraced(function* (
+  { level = 0, probe },
+  keystore
+) {
   const levelMax = yield* LevelLimit
-  if (level > levelMax) {
-    const message = `the log has level ${level}, but this release reads only levels up to ${levelMax}; run the release that serves the log`
-    return yield* new DatabaseRefused({ message })
-  }
+  if (level > levelMax) return yield* new StandbyUnfit({ reason: "level", level, levelMax })
   if (probe === undefined) return
   const { clusterId, id } = probe
   // The rule for a member's proof also holds for a standby, which may have to read its KEK source again.
@@ -51,16 +50,15 @@ export const requireFit: (
   const subject = {
     nonce: new Uint8Array(),
     clusterId,
-    nodeName: DatabaseNode.newName,
+    nodeName: NodeName.make("standby"),
     incarnation
   }
   const wrapped = Buffer.from(probe.wrapped, "base64")
   const proofs = yield* keystore.prove(subject, [{ id, clusterId, wrapped, purpose: "storage" }])
   if (proofs.length > 0) return
-  const problem = keystore.hasKek
-    ? "this instance's KEK does not open it"
-    : "this instance has no KEK"
-  return yield* new DatabaseRefused({
-    message: `the log is encrypted, and ${problem}; start the instance with the log's KEK. The running instance is not affected`
+  return yield* new StandbyUnfit({
+    reason: keystore.hasKek ? "wrongKek" : "noKek",
+    level,
+    levelMax
   })
 })

@@ -1,0 +1,44 @@
+/** What every layer of `SeatStore` guarantees (SPEC §25). Each case gets a new log. */
+import { expect } from "@effect/vitest"
+import * as Effect from "effect/Effect"
+import * as Seat from "../../src/domain/database-log/Seat.ts"
+import { SeatStore } from "../../src/services/database-log/SeatStore.ts"
+import { SharedLog } from "../../src/services/database-log/SharedLog.ts"
+
+const [one, other] = ["a", "b"].map((digit) => digit.repeat(2 * Seat.holderBytes))
+
+const claim = (expected: string, body: string) =>
+  SeatStore.use((store) => store.claim({ expected, body }))
+const keep = (holder: string, beat: number | "free") =>
+  SeatStore.use((store) => store.keep({ expected: holder, body: Seat.bodyOf(holder, beat) }))
+const read = SeatStore.use((store) => store.read)
+
+/** No case here waits for a synchronous standby. */
+export const prompt = {
+  "a late copy of a claim, a beat or a leave changes nothing": Effect.gen(function* () {
+    expect(yield* keep(one, 1), "a beat creates no seat").toBe(false)
+    expect(yield* read).toBe(Seat.absent)
+    expect(yield* claim(Seat.absent, Seat.bodyOf(one, 0))).toBe(true)
+    expect(yield* claim(Seat.absent, Seat.bodyOf(other, 0)), "a second claim").toBe(false)
+    expect(yield* keep(other, 1), "another holder's beat").toBe(false)
+    expect(yield* keep(one, 10), "a beat after lost ones").toBe(true)
+    expect(yield* keep(one, 9), "a late beat").toBe(false)
+    expect(yield* claim(Seat.bodyOf(one, 0), Seat.bodyOf(other, 1)), "a late claim").toBe(false)
+    expect(yield* keep(one, "free")).toBe(true)
+    expect(yield* keep(one, 11), "a late beat on a free seat").toBe(false)
+    expect(yield* claim(Seat.bodyOf(one, "free"), Seat.bodyOf(other, 2))).toBe(true)
+    expect(yield* keep(one, "free"), "a late leave").toBe(false)
+    expect(yield* read).toBe(Seat.bodyOf(other, 2))
+  })
+}
+
+export const durable = {
+  "the seat outlasts the beginning of a move": Effect.gen(function* () {
+    const log = yield* SharedLog
+    const lead = { term: 2, leader: "mover" }
+    yield* claim(Seat.absent, Seat.bodyOf(one, 0))
+    yield* log.lead(lead)
+    yield* log.begin(lead, { term: 1, index: 5 })
+    expect(yield* read).toBe(Seat.bodyOf(one, 0))
+  })
+}
