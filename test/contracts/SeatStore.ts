@@ -2,6 +2,7 @@
 import { expect } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Seat from "../../src/domain/database-log/Seat.ts"
+import * as SeatTurn from "../../src/layers/database-log/SeatTurn.ts"
 import { SeatStore } from "../../src/services/database-log/SeatStore.ts"
 import { SharedLog } from "../../src/services/database-log/SharedLog.ts"
 
@@ -29,10 +30,37 @@ export const prompt = {
     expect(yield* claim(Seat.bodyOf(one, "free"), Seat.bodyOf(other, 2))).toBe(true)
     expect(yield* keep(one, "free"), "a late leave").toBe(false)
     expect(yield* read).toBe(Seat.bodyOf(other, 2))
-  })
+  }),
+  "the slower of two claims loses, and a holder learns that it has lost the seat": Effect.gen(
+    function* () {
+      const [quick, slow] = [yield* SeatTurn.make, yield* SeatTurn.make]
+      const notice = Effect.succeed({})
+      const race = slow.take(({ mayClaim }) =>
+        mayClaim
+          ? Effect.andThen(
+              quick.take(() => notice),
+              notice
+            )
+          : Effect.fail("waits")
+      )
+      expect(yield* Effect.flip(race)).toBe("waits")
+      expect(yield* quick.beat(notice)).toBe(true)
+      yield* claim(yield* read, Seat.bodyOf(other, 0))
+      expect(yield* quick.beat(notice)).toBe(false)
+    }
+  )
 }
 
 export const durable = {
+  "a record replaces only the body that was read": Effect.gen(function* () {
+    const { record } = yield* SeatStore
+    const body = Seat.bodyOf(other, "free")
+    yield* claim(Seat.absent, Seat.bodyOf(one, 0))
+    yield* keep(one, 1)
+    expect(yield* record({ expected: Seat.bodyOf(one, 0), body })).toBe(false)
+    expect(yield* record({ expected: Seat.bodyOf(one, 1), body })).toBe(true)
+    expect(yield* read).toBe(body)
+  }),
   "the seat outlasts the beginning of a move": Effect.gen(function* () {
     const log = yield* SharedLog
     const lead = { term: 2, leader: "mover" }

@@ -1,5 +1,5 @@
 /** An instance that could not serve the log exits, and the running service does not notice. */
-import { copyFileSync } from "node:fs"
+import { copyFileSync, writeFileSync } from "node:fs"
 import { describe, expect } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import { fresh, type Instance, it } from "../support/DatabaseService.ts"
@@ -77,6 +77,33 @@ describe("a new instance of a service on PostgreSQL", () => {
     yield* Process.stop(first, "SIGTERM")
     yield* renewed.serves
     expect(yield* succeed("kv", "get", "a")).toBe("1\n")
+  })
+
+  it("creates no table or row with --require-intact-log, and warns of a new log without it", function* () {
+    const { holder, path, server, start, url } = yield* fresh
+    // Newer versions of pg_dump add lines with a random key.
+    const dump = Effect.map(server.output("pg_dump", url), (text) =>
+      text.replace(/^\\\w+ .*/gm, "")
+    )
+    const expectRefusal = Effect.fnUntraced(function* (flags, environment) {
+      const before = yield* dump
+      expect(yield* refusalOf(yield* start(0, flags, environment))).toContain("(SharedLogMissing)")
+      expect(yield* dump).toBe(before)
+    })
+    yield* expectRefusal(["--require-intact-log"])
+    const first = yield* holder(0, [])
+    yield* first.said(/creates an empty log/)
+    yield* Process.stop(first, "SIGTERM")
+    yield* expectRefusal(["--database-log", "typo"], { SEALOG_REQUIRE_INTACT_LOG: "true" })
+    writeFileSync(path("config"), "SEALOG_REQUIRE_INTACT_LOG=true\n")
+    yield* Process.stop(yield* holder(0, ["--config", path("config")]), "SIGTERM")
+    for (const statement of ["TRUNCATE sealog_format, sealog_log", "DROP TABLE sealog_log"]) {
+      yield* server.query(statement)
+      yield* expectRefusal(["--config", path("config")])
+    }
+    expect((yield* Process.sealog("serve", "--require-intact-log")).stderr).toContain(
+      "needs --database"
+    )
   })
 
   it("warns of rows that went back to plaintext, and gets nothing from a client with an access file", function* () {

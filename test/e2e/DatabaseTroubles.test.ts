@@ -69,10 +69,12 @@ describe("a service on PostgreSQL", () => {
     yield* expectLoss(first)
     second.kill("SIGCONT")
     yield* expectLoss(second)
+    yield* expectLoss(yield* start(1, [...kek, "--require-intact-log"]))
 
     // The cache survives a start on a free seat, and a start beside a holder that has accepted the loss.
     yield* expectLoss(yield* start(0, cached))
     const accepting = yield* holder(1, kek)
+    yield* accepting.said(/This start accepts the loss/)
     for (const key of ["x", "y", "z"]) yield* succeed("kv", "put", key, "3")
     yield* expectLoss(yield* start(0, cached))
     yield* Process.stop(accepting, "SIGTERM")

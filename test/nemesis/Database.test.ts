@@ -1,16 +1,19 @@
-/** Clients of a service on PostgreSQL get correct answers through stops, kills, freezes and a crash. */
+/** Clients of a service on PostgreSQL get correct answers through stops, kills, freezes and a failover. */
 import { expect } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import { hangMillis } from "../../scripts/processes/HangGuard.ts"
+import * as Postgres from "../../scripts/processes/Postgres.ts"
 import * as Endpoint from "../../src/domain/Endpoint.ts"
-import { fresh, it } from "../support/DatabaseService.ts"
+import { it, on } from "../support/DatabaseService.ts"
 import * as Process from "../support/ProcessSealog.ts"
 import * as Episode from "./Episode.ts"
 import * as Load from "./Load.ts"
 import * as Watchers from "./Watchers.ts"
 
 const scenario = Effect.fnUntraced(function* ({ recorder, say, witnessed }: Episode.Stage) {
-  const { addresses, holder, kek, path, server, standby, succeed, term } = yield* fresh
+  const { primary, promote, standby: server } = yield* Postgres.startPair("synchronous")
+  const host = yield* Postgres.address(primary)
+  const { addresses, holder, kek, path, standby, succeed, term } = yield* on(server, host.url)
   const endpoints = addresses.slice(0, 2).map((address) => Endpoint.parse(address)!)
   // One instance has a cache, and the other keeps its state in memory.
   const cached = [...kek, "--data-dir", path("cache")]
@@ -25,7 +28,14 @@ const scenario = Effect.fnUntraced(function* ({ recorder, say, witnessed }: Epis
     say(name)
   })
 
+  yield* fault("promotion of the synchronous standby")
+  // The standby is cut off first, so the primary shows writes that were never acknowledged.
+  yield* server.query("ALTER SYSTEM SET primary_conninfo = ''", "SELECT pg_reload_conf()")
+  yield* first.shows(/has not confirmed a commit for ([7-9]|\d\d) s/)
+  yield* Effect.andThen(primary.kill, promote)
+  host.leadTo(server)
   yield* fault("stop")
+  yield* second.waits
   expect((yield* Process.stop(first, "SIGTERM")).code).toBe(0)
   yield* second.serves
   first = yield* standby(0, cached)

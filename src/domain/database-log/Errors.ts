@@ -1,6 +1,7 @@
 /** The errors of a log that is stored in the application's database (SPEC §25). */
 import * as Schema from "effect/Schema"
 import * as ReadableError from "../ReadableError.ts"
+import type { Offer } from "./Seat.ts"
 
 const Position = Schema.Struct({ term: Schema.Int, index: Schema.Int })
 
@@ -147,8 +148,14 @@ export class SharedLogNotSealed extends ReadableError.WithSchema<SharedLogNotSea
 }
 
 /** The holder of a service's seat must close its node. */
-export class SeatLost extends ReadableError.Tagged("SeatLost") {
-  override readonly message = "another process has taken the log's seat"
+export class SeatLost extends ReadableError.Tagged("SeatLost")<{
+  readonly offer: Offer | undefined
+}> {
+  override get message(): string {
+    return this.offer === undefined
+      ? "another process has taken the log's seat"
+      : `a standby has taken the log's seat, because this instance's cache is ${this.offer.isDamaged ? "damaged" : "full"}; check its disk`
+  }
 }
 
 /** A standby could not open the log that the holder serves. */
@@ -164,4 +171,37 @@ export class StandbyUnfit extends ReadableError.Tagged("StandbyUnfit")<{
       this.reason === "noKek" ? "this instance has no KEK" : "this instance's KEK does not open it"
     return `the log is encrypted, and ${problem}; start the instance with the log's KEK. The running instance is not affected`
   }
+}
+
+/** An instance that may not create its log has found none. */
+export class SharedLogMissing extends ReadableError.Tagged("SharedLogMissing")<{
+  readonly log: string | undefined
+}> {
+  override get message(): string {
+    return `the database has no log ${this.log}; check --database, --database-log and the role's search_path. To create an empty log, start once without --require-intact-log`
+  }
+}
+
+/** The primary has confirmed that an acknowledged entry of a service's log is gone. */
+export class WritesLost extends ReadableError.Tagged("WritesLost")<{
+  readonly cause: SharedLogRolledBack
+  /**
+   * What became of the record in the seat. `skipped`: the instance was starting. `superseded`: another
+   * instance has gone on with the log. `unconfirmed`: the database did not answer in time.
+   */
+  readonly record: "stored" | "skipped" | "superseded" | "unconfirmed"
+}> {
+  override get message(): string {
+    const { last, log, seen } = this.cause
+    return `the database has lost acknowledged writes of the log ${log}: entry ${seen.index} of term ${seen.term} is missing, and the log ends with entry ${last.index} of term ${last.term}${recordTexts[this.record]}`
+  }
+}
+
+const recordTexts: Readonly<Record<WritesLost["record"], string>> = {
+  stored: ". The loss is recorded in the database",
+  skipped: "",
+  superseded:
+    ". This instance cannot record the loss, because another process has gone on with the log",
+  unconfirmed:
+    ". This instance cannot record the loss, because the database confirms no commit; a new start may not notice the loss"
 }

@@ -9,13 +9,23 @@
 import * as Option from "effect/Option"
 import * as Schema from "effect/Schema"
 import { ClusterId, KeyId, LogIndex, Term } from "../Ids.ts"
+import type { Position } from "../raft/Position.ts"
 
 export const recordName = "seat"
 export const beatMillis = 1_000
 export const pollMillis = 250
 export const lifetimeMillis = 10_000
+/** After this many silent beats, an instance may record a loss in another holder's seat. */
+export const recordBeats = 3
+export const recordMillisMax = 10_000
 /** A holder's id has twice as many hex digits. An id holds the seat at most once. */
 export const holderBytes = 16
+
+const Entry = Schema.Struct({ term: Term, index: LogIndex })
+
+/** A holder with a full or damaged cache offers its seat to a standby whose disk has `freeBytesMin`. */
+const Offer = Schema.Struct({ isDamaged: Schema.Boolean, freeBytesMin: Schema.Int })
+export type Offer = typeof Offer.Type
 
 /** What a holder tells the standbys. Unknown fields are ignored, so a later release can add some. */
 const Notice = Schema.Struct({
@@ -25,8 +35,11 @@ const Notice = Schema.Struct({
   probe: Schema.optionalKey(
     Schema.Struct({ id: KeyId, clusterId: ClusterId, wrapped: Schema.String })
   ),
-  /** The newest entry that a leaving holder has seen. */
-  last: Schema.optionalKey(Schema.Struct({ term: Term, index: LogIndex }))
+  /** The newest acknowledged entry that the process knows. */
+  last: Schema.optionalKey(Entry),
+  /** The record of a loss: the newest acknowledged entry that the database is known to lack. */
+  lost: Schema.optionalKey(Entry),
+  offer: Schema.optionalKey(Offer)
 })
 export type Notice = typeof Notice.Type
 
@@ -46,8 +59,17 @@ export const absent = ""
 const isFree = (body: string): boolean =>
   body === absent || body.startsWith(freeMark, 2 * holderBytes)
 
-const noticeOf = (body: string): Notice =>
+export const noticeOf = (body: string): Notice =>
   Option.getOrElse(decodeNotice(body.slice(2 * holderBytes + beatDigits)), () => ({}))
+
+export const newerOf = (entry: Position, other: Position | undefined): Position =>
+  other !== undefined && other.index > entry.index ? other : entry
+
+/** Returns the notice that records a loss in place of `notice`, and keeps a newer entry of that notice. */
+export const withLoss = ({ last, lost }: Notice, entry: Position): Notice => ({
+  last: newerOf(entry, last),
+  lost: newerOf(entry, lost)
+})
 
 /** What a standby has seen of the seat. */
 export interface Watch {
@@ -64,10 +86,12 @@ export const unwatched: Watch = { body: undefined, silentMillis: 0, answeredAtMi
 export const failed = (watch: Watch): Watch => ({ ...unwatched, body: watch.body })
 
 export interface Observation {
+  readonly body: string
   readonly watch: Watch
   /** Present if the seat has changed. The first body may be a dead holder's, whose notice is outdated. */
   readonly notice: Notice | undefined
   readonly mayClaim: boolean
+  readonly mayRecord: boolean
 }
 
 /** Takes the answer of one poll. `nowMillis` is on the standby's own clock, and `self` is its id. */
@@ -83,8 +107,10 @@ export function observe(
   // The standby finds its own id if the answer to its claim was lost.
   const isVacant = isFree(body) || body.startsWith(self)
   return {
+    body,
     watch: { body, silentMillis, answeredAtMillis: nowMillis },
     notice: isChanged ? noticeOf(body) : undefined,
-    mayClaim: isVacant || silentMillis >= lifetimeMillis
+    mayClaim: isVacant || silentMillis >= lifetimeMillis,
+    mayRecord: isVacant || silentMillis >= recordBeats * beatMillis
   }
 }

@@ -40,8 +40,11 @@ export const costBytes = (requestBytes: number, recordedBytes = 0): number =>
  * Whether a node that was low on space has enough again. The node needs 10% more than `freeBytesMin`, so that
  * its status does not keep flipping while the free space hovers around the minimum.
  */
-export const isAmple = (freeBytes: number, { freeBytesMin }: Pick<SpaceMarks, "freeBytesMin">) =>
-  freeBytes >= 1.1 * freeBytesMin
+export const isAmple = (freeBytes: number, marks: Pick<SpaceMarks, "freeBytesMin">) =>
+  freeBytes >= ampleBytesOf(marks)
+
+export const ampleBytesOf = ({ freeBytesMin }: Pick<SpaceMarks, "freeBytesMin">): number =>
+  1.1 * freeBytesMin
 
 /**
  * The maximum disk space needed for writes that are applied in memory but are not in the state file yet. The

@@ -15,7 +15,7 @@ import type * as Scope from "effect/Scope"
 import { SqlClient } from "effect/sql/SqlClient"
 import type { SqlError } from "effect/sql/SqlError"
 import * as DatabaseUrl from "../../domain/database-log/DatabaseUrl.ts"
-import type { SharedLogFormatUnknown } from "../../domain/database-log/Errors.ts"
+import { type SharedLogFormatUnknown, SharedLogMissing } from "../../domain/database-log/Errors.ts"
 import * as Remedy from "../../domain/database-log/Remedy.ts"
 import * as ErrorCode from "../../domain/ErrorCode.ts"
 import * as PrintableText from "../../domain/PrintableText.ts"
@@ -47,12 +47,12 @@ type Failure = DatabaseAway | DatabaseRefused
 
 const refuse = (message: string): DatabaseRefused => new DatabaseRefused({ message })
 
-/** Returns the client and the log. */
+/** Returns the client and the log. Creates the tables, unless `requiresIntactLog` is set. */
 export const connect: (
-  flags: DatabaseFlags
+  flags: DatabaseFlags & { readonly requiresIntactLog?: boolean }
 ) => Effect.Effect<
   Context.Context<SharedLog | SqlClient>,
-  Failure | SharedLogFormatUnknown,
+  Failure | SharedLogFormatUnknown | SharedLogMissing,
   Scope.Scope
 > = Effect.fnUntraced(function* (flags) {
   const url = yield* Effect.mapError(Effect.fromResult(DatabaseUrl.parse(flags.database)), (why) =>
@@ -74,12 +74,18 @@ export const connect: (
     )
   )
   const client = yield* firstAccepted(clients)
+  const { format, missingRights, missingTables } = Statements.make(defaultTablePrefix)
+  if (flags.requiresIntactLog === true) {
+    const hasTables =
+      (yield* ask(client, missingTables)).length === 0 && (yield* ask(client, format)).length > 0
+    if (!hasTables) return yield* new SharedLogMissing({ log: logOf(flags) })
+  }
   const log = SharedLogSql.layer({ log: logOf(flags), patience: patienceMillis })
   const services = yield* Layer.build(log).pipe(
     Effect.provideContext(client),
     Effect.catchTag("SharedLogUnavailable", ({ cause }) => Effect.fail(failureOf(cause)))
   )
-  const [lacking] = yield* ask(client, Statements.make(defaultTablePrefix).missingRights)
+  const [lacking] = yield* ask(client, missingRights)
   if (lacking !== undefined) {
     return yield* refuse(
       `the database role lacks ${lacking.privilege} on ${lacking.name}; grant the rights that docs/reference/postgresql.md lists`

@@ -276,6 +276,14 @@ export const beginInPlaintext = Flag.Boolean("begin-in-plaintext").pipe(
   Flag.withDefault(false)
 )
 
+export const requireIntactLog: Flag.Flag<boolean> = Flag.Boolean("require-intact-log").pipe(
+  Flag.withFallbackConfig(Config.Boolean(variableOf("require-intact-log"))),
+  Flag.withDescription(
+    "With --database, exit if the log is missing, or is known to have lost writes"
+  ),
+  Flag.withDefault(false)
+)
+
 /** This flag has no environment variable, because it is meant for one start. */
 export const rebuildState = Flag.Boolean("rebuild-state").pipe(
   Flag.withDescription(

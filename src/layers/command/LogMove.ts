@@ -75,8 +75,10 @@ const moveFrom = Effect.fnUntraced(function* (source: Source, options: Options) 
   yield* Effect.addFinalizer(() => seat.leave({}))
   // A service that cannot open an unfinished log holds the seat only for a moment.
   yield* seat
-    .take(({ notice }) =>
-      notice?.level === undefined ? Effect.void : Effect.fail(new SharedLogInUse({ log }))
+    .take(({ mayClaim, notice }) =>
+      notice?.level === undefined
+        ? Effect.succeed(mayClaim ? {} : undefined)
+        : Effect.fail(new SharedLogInUse({ log }))
     )
     .pipe(
       Effect.timeoutOrElse({

@@ -17,7 +17,7 @@ import {
   SharedLogMoving,
   type SharedLogRolledBack,
   type SharedLogTrimmed,
-  type SharedLogUnavailable
+  SharedLogUnavailable
 } from "../../domain/database-log/Errors.ts"
 import { nextTerm, nextTermBytes } from "../../domain/database-log/NextTerm.ts"
 import type { GroupId, LogIndex, StateGeneration, Term } from "../../domain/Ids.ts"
@@ -34,6 +34,7 @@ import {
   idleMillis,
   type Lead,
   moving,
+  type Page,
   SharedLog,
   type Snapshot
 } from "../../services/database-log/SharedLog.ts"
@@ -72,6 +73,33 @@ const begin = Effect.fnUntraced(function* (ownTerm: Term) {
   return { own, head: yield* retryWhileUnavailable(shared, shared.lead(own)) }
 })
 
+type Read = Effect.Effect<
+  Page,
+  SharedLogFenced | SharedLogRolledBack | SharedLogTrimmed | SharedLogUnavailable
+>
+
+/** A replica that lags shows an earlier lead, or a loss. So a confirmation decides whether either is true. */
+function readAsLeader(
+  shared: SharedLog["Service"],
+  own: Lead,
+  options: { readonly after: Position.Position; readonly bytesMax: number }
+): Read {
+  const doubt = (): Read => {
+    const cause = "a replica has answered instead of the primary"
+    const failure = new SharedLogUnavailable({
+      log: shared.name ?? "(unnamed)",
+      operation: "read",
+      cause
+    })
+    return Effect.andThen(shared.confirm(own, options.after), Effect.fail(failure))
+  }
+  const read = shared.read(options).pipe(
+    Effect.catchTag("SharedLogRolledBack", doubt),
+    Effect.flatMap((page) => (isSameLead(page.head.lead, own) ? Effect.succeed(page) : doubt()))
+  )
+  return retryWhileUnavailable(shared, read)
+}
+
 /** Reads all entries, and encodes them as entry records. */
 const entriesOf = Effect.fnUntraced(function* (
   groupId: GroupId,
@@ -82,8 +110,7 @@ const entriesOf = Effect.fnUntraced(function* (
   const entries = new Map<LogIndex, Buffer>()
   let after: Position.Position = trimmed
   while (after.index < last.index) {
-    const page = yield* retryWhileUnavailable(shared, shared.read({ after, bytesMax: pageBytes }))
-    if (!isSameLead(page.head.lead, own)) yield* retryWhileUnavailable(shared, shared.lead(own))
+    const page = yield* readAsLeader(shared, own, { after, bytesMax: pageBytes })
     for (const entry of page.entries) entries.set(entry.index, EntryRecord.encode(groupId, entry))
     const newest = page.entries.at(-1)
     invariant(newest !== undefined, "the database returns every entry up to the log's last index")
@@ -177,8 +204,8 @@ export class LeaderLog {
   )
 
   /** Checks that the database still has the entry at position `after`, and has trimmed no later entry. */
-  confirm(after: Position.Position): ReturnType<SharedLog["Service"]["read"]> {
-    return retryWhileUnavailable(this.shared, this.shared.read({ after, bytesMax: 0 }))
+  confirm(after: Position.Position): Read {
+    return readAsLeader(this.shared, this.own, { after, bytesMax: 0 })
   }
 
   /** Runs an operation that only the leader may perform. After one failure, all later operations fail too. */

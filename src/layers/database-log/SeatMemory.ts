@@ -7,7 +7,7 @@ import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import { SharedLogUnavailable } from "../../domain/database-log/Errors.ts"
 import * as Seat from "../../domain/database-log/Seat.ts"
-import { SeatStore } from "../../services/database-log/SeatStore.ts"
+import { SeatStore, type Write } from "../../services/database-log/SeatStore.ts"
 import type { Options } from "./SharedLogMemory.ts"
 
 export function layer({ database, log }: Options): Layer.Layer<SeatStore> {
@@ -22,10 +22,12 @@ export function layer({ database, log }: Options): Layer.Layer<SeatStore> {
     database.write(log, { ...stored, records })
     return true
   }
+  const claim: Write = ({ body, expected }) =>
+    attempt((stored) => (stored === expected || stored === Seat.absent) && write(body))
   return Layer.succeed(SeatStore, {
     read: attempt((stored) => stored),
-    claim: ({ body, expected }) =>
-      attempt((stored) => (stored === expected || stored === Seat.absent) && write(body)),
+    claim,
+    record: claim,
     keep: ({ body, expected }) =>
       attempt((stored) => stored.startsWith(expected) && stored < body && write(body))
   })

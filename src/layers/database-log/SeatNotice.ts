@@ -1,19 +1,23 @@
 /**
- * Lets a standby find out whether it could open the log, without opening it (SPEC §25).
+ * Lets a standby find out whether it could take over, and whether it should (SPEC §25).
  *
- * Proof: `test/e2e/DatabaseDeployments.test.ts`.
+ * Proof: `test/layers/database-log/Takeover.test.ts`, `test/e2e/DatabaseDeployments.test.ts`.
  */
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import { StandbyUnfit } from "../../domain/database-log/Errors.ts"
 import type * as Seat from "../../domain/database-log/Seat.ts"
+import { ampleBytesOf } from "../../domain/engine/SpaceBudget.ts"
 import { type Incarnation, NodeName } from "../../domain/Ids.ts"
 import { LevelLimit } from "../../services/administration/LevelLimit.ts"
 import { Keystore } from "../../services/encryption/Keystore.ts"
 import { AppliedState } from "../../services/engine/AppliedState.ts"
 import { Sidecar } from "../../services/engine/Sidecar.ts"
+import { DamageMark } from "../../services/integrity/DamageMark.ts"
+import { NodeConfig } from "../../services/node/NodeConfig.ts"
+import { FreeSpace } from "../../services/storage/FreeSpace.ts"
 
-export type Needs = AppliedState | Keystore | Sidecar
+export type Needs = AppliedState | DamageMark | FreeSpace | Keystore | NodeConfig | Sidecar
 
 /** Returns the effect that gives the holder's current notice. Its probe follows the log's KEKs. */
 export function of(node: Context.Context<Needs>): Effect.Effect<Seat.Notice> {
@@ -22,15 +26,27 @@ export function of(node: Context.Context<Needs>): Effect.Effect<Seat.Notice> {
   return Effect.gen(function* () {
     const { level } = Context.get(node, AppliedState).members
     const { clusterId, keys } = Context.get(node, Sidecar).state()
+    const offer = offerOf(node)
+    const fields = { level, ...(offer && { offer }) }
     const beside = keys[0]?.wrapped
-    if (beside === undefined) return { level }
+    if (beside === undefined) return fields
     if (drawn?.beside !== beside) {
       const { key, wrapped } = yield* keystore.drawFileKey(clusterId, beside)
       const probe = { id: key.id, clusterId, wrapped: Buffer.from(wrapped).toString("base64") }
       drawn = { beside, notice: { probe } }
     }
-    return { ...drawn.notice, level }
+    return { ...drawn.notice, ...fields }
   }).pipe(Effect.orElseSucceed(() => ({})))
+}
+
+/** A full holder asks for more room than it would have without its cache, so the seat stays away. */
+function offerOf(node: Context.Context<Needs>): Seat.Offer | undefined {
+  const { fileBytes = () => 0, freeBytes, isLow } = Context.get(node, FreeSpace)
+  const ampleBytes = ampleBytesOf(Context.get(node, NodeConfig))
+  const isDamaged = Context.get(node, DamageMark).current() !== undefined
+  // `isLow` alone also holds during a burst of large requests.
+  if (!isDamaged && !(isLow() && freeBytes() < ampleBytes)) return undefined
+  return { isDamaged, freeBytesMin: Math.ceil(fileBytes() + ampleBytes) }
 }
 
 /** Fails if this process could not take over from the holder that gave the notice. */

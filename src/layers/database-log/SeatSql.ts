@@ -42,6 +42,7 @@ const open = Effect.fnUntraced(function* (log: string) {
       row === undefined ? Seat.absent : Buffer.from(Rows.bytesOf(row.body)).toString()
     ),
     claim: write(statements.claimSeat),
-    keep: write(statements.keepSeat)
+    keep: write(statements.keepSeat),
+    record: write(statements.recordInSeat)
   })
 })

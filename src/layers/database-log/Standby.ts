@@ -2,53 +2,130 @@
  * Waits for the seat of a log in a database, and checks at each beat that a takeover would work (SPEC §25).
  *
  * A standby has no node, no state and no client port.
- * Proof: `test/e2e/DatabaseDeployments.test.ts`, `test/e2e/DatabaseTroubles.test.ts`.
+ * Proof: `test/layers/database-log/Takeover.test.ts`.
  */
 import * as Effect from "effect/Effect"
 import {
+  SharedLogMissing,
   SharedLogMoving,
   type SharedLogRolledBack,
   type SharedLogUnavailable,
   type StandbyUnfit
 } from "../../domain/database-log/Errors.ts"
+import * as Seat from "../../domain/database-log/Seat.ts"
+import type { Position } from "../../domain/raft/Position.ts"
 import { Keystore } from "../../services/encryption/Keystore.ts"
 import * as TelemetryLive from "../telemetry/TelemetryLive.ts"
 import * as BegunMove from "./BegunMove.ts"
+import { isSamePosition } from "./Rules.ts"
 import * as SeatNotice from "./SeatNotice.ts"
 import type { Turn } from "./SeatTurn.ts"
 import type { Witness } from "./Witness.ts"
 
-export type Failure = SharedLogMoving | SharedLogRolledBack | SharedLogUnavailable | StandbyUnfit
+export type Failure =
+  | SharedLogMissing
+  | SharedLogMoving
+  | SharedLogRolledBack
+  | SharedLogUnavailable
+  | StandbyUnfit
 
-/** Returns once the turn holds the seat. */
-export const awaitSeat = Effect.fnUntraced(function* <E>({
-  onFit,
-  turn,
-  witness
-}: {
-  readonly turn: Turn
+/** The state that an instance keeps on its disk. */
+export interface Cache<E> {
+  /** The last entry that the cache had applied when the process started. */
+  readonly last: Position | undefined
+  readonly empty: Effect.Effect<void, E>
+  readonly freeBytes: () => number
+}
+
+/** What a process keeps from one turn to the next. */
+export interface Instance<E> {
   readonly witness: Witness
-  readonly onFit: Effect.Effect<void, E>
-}): Effect.fn.Return<void, E | Failure, Keystore> {
+  readonly cache: Cache<E> | undefined
+  readonly requiresIntactLog: boolean
+  /** The lost entries that the start has accepted. It is `undefined` until the start's check has passed. */
+  accepted: ReadonlyArray<Position> | undefined
+  /** An accepted loss whose record stays in the seat until this process has opened the log. */
+  lost: Position | undefined
+  wasDamaged: boolean
+}
+
+/** The fields that every body of this process has. */
+export const noticeOf = ({ lost, witness }: Instance<unknown>): Seat.Notice => ({
+  last: witness.seen(),
+  ...(lost && { lost })
+})
+
+/** Returns once the turn holds the seat. `wasOffered` is true if the previous holder is still serving. */
+export const awaitSeat = Effect.fnUntraced(function* <C, E>(
+  instance: Instance<C>,
+  turn: Turn,
+  onFit: Effect.Effect<void, E>
+): Effect.fn.Return<{ readonly wasOffered: boolean }, C | E | Failure, Keystore> {
+  const { cache, witness } = instance
+  const { log } = witness
   const keystore = yield* Keystore
-  const fitOnce = yield* Effect.cached(onFit)
+  const fitOnce = yield* Effect.cached(Effect.andThen(cache?.empty ?? Effect.void, onFit))
   const logOnce = yield* Effect.cached(TelemetryLive.log({ _tag: "StandingBy" }))
   let isChecked = false
-  yield* turn.take(
-    Effect.fnUntraced(function* ({ mayClaim, notice = {} }) {
-      // A holder that stops over a lost write may be the only process that has seen the write.
-      if (notice.last !== undefined) yield* witness.require(notice.last)
-      if (notice.level !== undefined) {
-        yield* SeatNotice.requireFit(notice, keystore)
-        yield* witness.follow
-        yield* fitOnce
-      } else if (mayClaim || !isChecked) yield* witness.require(witness.seen())
-      isChecked = true
-      if (!mayClaim) return yield* logOnce
-      // A program's move knows no seat, and opening the log would end that move.
-      if (BegunMove.isUnfinished(yield* witness.log.records)) {
-        return yield* new SharedLogMoving({ leader: (yield* witness.log.head).lead.leader })
+  let isMissing = false
+  const { mayClaim } = yield* turn.take(
+    Effect.fnUntraced(function* ({ body, mayClaim, notice }) {
+      if (notice !== undefined || mayClaim || !isChecked) {
+        yield* requireEntries(instance, Seat.noticeOf(body))
+        isMissing = witness.seen().index === 0 && (yield* log.head).last.index === 0
+        if (isMissing && instance.requiresIntactLog)
+          return yield* new SharedLogMissing({ log: log.name })
+        isChecked = true
       }
+      let takesOffer = false
+      if (notice?.level !== undefined) {
+        yield* SeatNotice.requireFit(notice, keystore)
+        yield* fitOnce
+        takesOffer = notice.offer !== undefined && isBetter(instance, notice.offer)
+      }
+      if (!mayClaim && !takesOffer) return yield* Effect.as(logOnce, undefined)
+      // A program's move knows no seat, and opening the log would end that move.
+      if (BegunMove.isUnfinished(yield* log.records)) {
+        return yield* new SharedLogMoving({ leader: (yield* log.head).lead.leader })
+      }
+      return noticeOf(instance)
     })
   )
+  if (isMissing) {
+    yield* Effect.logWarning(
+      `the database has no log ${log.name}, so this instance creates an empty log. If you expected data, check --database, --database-log and the role's search_path`
+    )
+  }
+  return { wasOffered: !mayClaim }
 })
+
+/**
+ * Checks the entry that this process remembers, and those that the seat names. Even a dead holder's entry was
+ * acknowledged. Only a start can accept a loss, and only a loss that the seat names at that time.
+ */
+const requireEntries = Effect.fnUntraced(function* (
+  instance: Instance<unknown>,
+  notice: Seat.Notice
+) {
+  const { accepted, requiresIntactLog, witness } = instance
+  yield* witness.check
+  const missing: Array<Position> = []
+  for (const entry of [notice.last, notice.lost]) {
+    if (entry === undefined) continue
+    const isAccepted = accepted?.some((other) => isSamePosition(other, entry)) ?? !requiresIntactLog
+    yield* Effect.catchTag(witness.learn(entry), "SharedLogRolledBack", (loss) =>
+      isAccepted ? Effect.succeed(missing.push(entry)) : Effect.fail(loss)
+    )
+  }
+  instance.lost = missing[0] && Seat.newerOf(missing[0], missing[1])
+  instance.accepted ??= missing
+  if (accepted !== undefined || instance.lost === undefined) return
+  yield* Effect.logWarning(
+    `the database has lost acknowledged writes of the log ${witness.log.name}, up to entry ${instance.lost.index} at least. This start accepts the loss; --require-intact-log would refuse it`
+  )
+})
+
+/** Two bad disks must not take turns. Free space can be measured, but only the past speaks for damage. */
+const isBetter = ({ cache, wasDamaged }: Instance<unknown>, offer: Seat.Offer): boolean =>
+  !(offer.isDamaged && wasDamaged) &&
+  (cache === undefined || cache.freeBytes() >= offer.freeBytesMin)

@@ -2,12 +2,11 @@
  * Runs one instance of a service on a log in a database: as a standby, then as the holder, and after a fence
  * or a long outage as a standby again (SPEC §25).
  *
- * Proof: `test/e2e/DatabaseService.test.ts`, `test/e2e/DatabaseTroubles.test.ts`.
+ * Proof: `test/layers/database-log/Takeover.test.ts`, `test/layers/database-log/TakeoverSeeds.test.ts`.
  */
 import * as Cause from "effect/Cause"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
-import * as Exit from "effect/Exit"
 import * as Fiber from "effect/Fiber"
 import * as Layer from "effect/Layer"
 import type * as Scope from "effect/Scope"
@@ -16,7 +15,8 @@ import {
   SharedLogFenced,
   SharedLogRolledBack,
   SharedLogTrimmed,
-  SharedLogUnavailable
+  SharedLogUnavailable,
+  WritesLost
 } from "../../domain/database-log/Errors.ts"
 import * as Seat from "../../domain/database-log/Seat.ts"
 import type { Position } from "../../domain/raft/Position.ts"
@@ -26,6 +26,7 @@ import { SharedLog } from "../../services/database-log/SharedLog.ts"
 import type { Keystore } from "../../services/encryption/Keystore.ts"
 import { NodeStatus } from "../../services/node/NodeStatus.ts"
 import * as Periodic from "../runtime/Periodic.ts"
+import * as RunningClock from "../runtime/RunningClock.ts"
 import { IsUrgent } from "../runtime/UrgentWarning.ts"
 import * as TelemetryLive from "../telemetry/TelemetryLive.ts"
 import { newHead } from "./Rules.ts"
@@ -35,6 +36,13 @@ import * as Standby from "./Standby.ts"
 import * as Witness from "./Witness.ts"
 
 type NodeServices = SeatNotice.Needs | NodeStatus | SharedLead
+
+export interface Options<C> {
+  /** Without a cache, the state is in memory. */
+  readonly cache: Standby.Cache<C> | undefined
+  /** If false, a start creates a missing log, and accepts a recorded loss. */
+  readonly requiresIntactLog: boolean
+}
 
 /** What an instance brings to one turn. */
 export interface Candidate<A, E> {
@@ -52,53 +60,114 @@ export interface Held<A> {
 }
 
 /** Waits for the seat, and opens the node. The instance holds both until the scope closes. */
-export type TakeOver = <A, E>(
+export type TakeOver<C> = <A, E>(
   candidate: Candidate<A, E>
-) => Effect.Effect<Held<A>, E | SeatLost | Standby.Failure, Scope.Scope>
+) => Effect.Effect<Held<A>, C | E | SeatLost | Standby.Failure, Scope.Scope>
 
-/**
- * Runs `serve` once for each turn. Fails with `SharedLogRolledBack` if the database has lost an entry that
- * this process saw, or with an error of `serve` that another turn would not cure.
- */
-export const run = Effect.fnUntraced(function* <E extends Error>(
-  { cached }: { readonly cached: Position | undefined },
-  serve: (takeOver: TakeOver) => Effect.Effect<never, E, Scope.Scope>
-): Effect.fn.Return<never, E | SharedLogRolledBack, SeatStore | SharedLog> {
-  const witness = Witness.make(yield* SharedLog, cached ?? newHead.last)
+/** Runs `serve` once for each turn. Fails after a loss, or if another turn would not cure `serve`'s error. */
+export const run = Effect.fnUntraced(function* <C, E extends Error>(
+  options: Options<C>,
+  serve: (takeOver: TakeOver<C>) => Effect.Effect<never, E, Scope.Scope>
+): Effect.fn.Return<never, E | WritesLost, SeatStore | SharedLog> {
+  const witness = Witness.make(yield* SharedLog, options.cache?.last ?? newHead.last)
+  const instance: Standby.Instance<C> = {
+    ...options,
+    witness,
+    accepted: undefined,
+    lost: undefined,
+    wasDamaged: false
+  }
   for (;;) {
     const turn = yield* SeatTurn.make
-    const error = yield* Effect.scoped(serve((candidate) => hold(turn, witness, candidate))).pipe(
-      // After a fence, the seat is left to lapse. That slows a fight with a program that knows no seats.
-      Effect.onExit((exit) =>
-        Exit.isFailure(exit) && isPassing(Cause.squash(exit.cause))
-          ? Effect.void
-          : turn.leave({ last: witness.seen() })
-      ),
-      Effect.flip
+    const serving = Effect.scoped(serve((candidate) => hold(instance, turn, candidate)))
+    // A stop waits for the end of the turn, whose waits are bounded.
+    yield* Effect.uninterruptibleMask((restore) =>
+      Effect.catchCause(restore(serving), (cause) => endTurn(instance, turn, cause))
     )
-    const loss = causesOf(error).find((cause) => cause instanceof SharedLogRolledBack)
-    if (loss !== undefined) return yield* loss
-    if (!isPassing(error)) return yield* Effect.fail(error)
-    yield* urgently(TelemetryLive.log({ _tag: "SeatLost", reason: error.message }))
   }
 })
 
-const hold = Effect.fnUntraced(function* <A, E>(
+/** Runs after the node has closed. Returns if the process becomes a standby. */
+const endTurn = Effect.fnUntraced(function* <E extends Error>(
+  instance: Standby.Instance<unknown>,
   turn: SeatTurn.Turn,
-  witness: Witness.Witness,
+  cause: Cause.Cause<E>
+): Effect.fn.Return<void, E | WritesLost> {
+  const errors = causesOf(Cause.squash(cause))
+  const loss = yield* lossAmong(errors, instance.witness)
+  if (loss === undefined && errors.some(isPassing)) {
+    // The seat is left to lapse. That slows a fight with a program that knows no seats.
+    return yield* urgently(TelemetryLive.log({ _tag: "SeatLost", reason: errors[0]!.message }))
+  }
+  const record = loss && (yield* recordLoss(instance, turn, loss))
+  if (record !== "stored" && record !== "unconfirmed") yield* turn.leave(Standby.noticeOf(instance))
+  return yield* loss && record ? new WritesLost({ cause: loss, record }) : Effect.failCause(cause)
+})
+
+/**
+ * A node also halts if the database has lost only its lead, or a piece of a snapshot. So the witness decides.
+ * Without an answer, the next turn decides.
+ */
+function lossAmong(
+  errors: ReadonlyArray<Error>,
+  witness: Witness.Witness
+): Effect.Effect<SharedLogRolledBack | undefined> {
+  const suspicion = errors.find((error) => error instanceof SharedLogRolledBack)
+  if (suspicion === undefined) return Effect.undefined
+  return Effect.andThen(witness.check, witness.learn(suspicion.seen as Position)).pipe(
+    Effect.interruptible,
+    RunningClock.timeout(verdictMillisMax),
+    Effect.match({
+      onSuccess: () => undefined,
+      onFailure: (error) => (error instanceof SharedLogRolledBack ? error : undefined)
+    })
+  )
+}
+
+const verdictMillisMax = 5_000
+
+/** A loss that was accepted long ago must not stop the service again. */
+function recordLoss(
+  { accepted }: Standby.Instance<unknown>,
+  turn: SeatTurn.Turn,
+  { last, seen }: SharedLogRolledBack
+): Effect.Effect<WritesLost["record"]> {
+  if (accepted === undefined) return Effect.succeed("skipped")
+  const hasGoneOn = last.index >= seen.index || last.term > seen.term
+  return hasGoneOn ? Effect.succeed("superseded") : turn.record(seen as Position)
+}
+
+const hold = Effect.fnUntraced(function* <A, C, E>(
+  instance: Standby.Instance<C>,
+  turn: SeatTurn.Turn,
   { keystore, node: layer, onFit }: Candidate<A, E>
 ) {
-  yield* urgently(
-    Effect.provide(Standby.awaitSeat({ turn, witness, onFit }), Layer.fresh(keystore))
+  const { wasOffered } = yield* urgently(
+    Effect.provide(Standby.awaitSeat(instance, turn, onFit), Layer.fresh(keystore))
   )
   yield* TelemetryLive.log({ _tag: "SeatTaken" })
-  let notice: Effect.Effect<Seat.Notice> = Effect.succeed({})
-  const beats = yield* Effect.forkScoped(turn.keep(Effect.suspend(() => notice)))
-  const ousted = Effect.andThen(Fiber.join(beats), Effect.fail(new SeatLost()))
-  const opening = Layer.build(Layer.provide(layer, Layer.succeed(SharedLog, witness.log)))
+  let ofNode: Effect.Effect<Seat.Notice> = Effect.succeed({})
+  let offer: Seat.Offer | undefined
+  const notice = Effect.gen(function* () {
+    const fields = yield* ofNode
+    offer = fields.offer
+    instance.wasDamaged ||= offer?.isDamaged === true
+    return { ...fields, ...Standby.noticeOf(instance) }
+  })
+  const beats = yield* Effect.forkScoped(turn.keep(notice))
+  const ousted = Effect.flatMap(Fiber.join(beats), () => Effect.fail(new SeatLost({ offer })))
+  // The previous holder closes at its next beat. It can then finish its requests, and free a shared address.
+  if (wasOffered) yield* Effect.sleep(2 * Seat.beatMillis)
+  const opening = Layer.build(Layer.provide(layer, Layer.succeed(SharedLog, instance.witness.log)))
   const node = yield* Effect.raceFirst(opening, ousted)
   const own: Context.Context<NodeServices> = node
-  if (Context.get(own, NodeStatus).read().halted === undefined) notice = SeatNotice.of(own)
+  if (Context.get(own, NodeStatus).read().halted === undefined) {
+    ofNode = SeatNotice.of(own)
+    if (instance.lost !== undefined) {
+      instance.lost = undefined
+      yield* turn.beat(notice)
+    }
+  }
   // An idle holder must notice too that commits hang, that it is fenced, or that the database went back.
   const confirm = Effect.ignore(Context.get(own, SharedLead).confirmed)
   yield* Effect.provideContext(Periodic.every("confirmation", Seat.beatMillis, confirm), own)
@@ -111,8 +180,13 @@ const causesOf = (error: unknown): ReadonlyArray<Error> =>
   error instanceof Error ? [error, ...causesOf(error.cause)] : []
 
 /** A snapshot is trimmed under a new holder if the previous holder's last save arrives late. */
-const passing = [SeatLost, SharedLogFenced, SharedLogTrimmed, SharedLogUnavailable]
+const passing = [
+  SeatLost,
+  SharedLogFenced,
+  SharedLogRolledBack,
+  SharedLogTrimmed,
+  SharedLogUnavailable
+]
 
-/** Whether the process becomes a standby after this failure. */
-const isPassing = (error: unknown): boolean =>
-  causesOf(error).some((cause) => passing.some((kind) => cause instanceof kind))
+/** Whether the process becomes a standby after this failure, unless a write is lost. */
+const isPassing = (error: Error): boolean => passing.some((kind) => error instanceof kind)

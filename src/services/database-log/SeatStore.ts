@@ -17,11 +17,13 @@ export type Write = (change: {
 export class SeatStore extends Context.Service<
   SeatStore,
   {
-    /** Returns the body, or `Seat.absent`. */
+    /** Returns the body, or `Seat.absent`. It fails on a replica, whose body may be outdated. */
     readonly read: Effect.Effect<string, SharedLogUnavailable>
     /** Creates the seat, or replaces the body `expected`. It waits for no disk. */
     readonly claim: Write
     /** Replaces an earlier body of the holder `expected`. It waits for no disk. */
     readonly keep: Write
+    /** Like `claim`, but as durable as an append. */
+    readonly record: Write
   }
 >()("sealog/SeatStore") {}

@@ -21,7 +21,7 @@ const isWrite = (statement: string): boolean =>
   /\b(INSERT INTO|DELETE FROM|UPDATE \w+ AS)\b/.test(statement)
 
 /** These change no log, and no node sends the seat's. `SeatSql.test.ts` delivers their late copies. */
-const others = ["setFormat", "claimSeat", "keepSeat"]
+const others = ["setFormat", "claimSeat", "keepSeat", "recordInSeat"]
 
 /** The statements that change a log. A new statement joins this list by itself. */
 export const writesOf = (prefix: string): ReadonlyMap<string, Kind> =>

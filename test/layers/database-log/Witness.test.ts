@@ -49,11 +49,11 @@ it.live(
       const { database, shared, witness, write } = yield* setUp
       const early = database.moment()
       yield* write(shared)
-      yield* witness.follow
+      yield* witness.learn(database.read("log").head.last)
       const seen = witness.seen()
       database.returnTo(early)
       yield* Effect.andThen(write(shared), write(shared))
-      expect((yield* Effect.flip(witness.follow))._tag).toBe("SharedLogRolledBack")
+      expect((yield* Effect.flip(witness.check))._tag).toBe("SharedLogRolledBack")
       expect(witness.seen()).toEqual(seen)
     })
 )
@@ -61,10 +61,10 @@ it.live(
 it.live("a standby follows a log that was trimmed past the entry that it saw", () =>
   Effect.gen(function* () {
     const { database, shared, witness, write } = yield* setUp
-    yield* witness.follow
+    yield* witness.learn(database.read("log").head.last)
     while (database.read("log").head.trimmed.index <= witness.seen().index)
       yield* write(shared, { compactionEntries: 1, compactionTailEntries: 0 })
-    yield* Effect.andThen(witness.follow, witness.follow)
+    yield* Effect.andThen(witness.check, witness.learn(database.read("log").head.last))
     expect(witness.seen()).toEqual(database.read("log").head.last)
   })
 )

@@ -14,9 +14,11 @@ import * as LocalRecord from "../../../domain/log/LocalRecord.ts"
 import type { Position } from "../../../domain/raft/Position.ts"
 import type { SharedLog } from "../../../services/database-log/SharedLog.ts"
 import { StateStore } from "../../../services/storage/StateStore.ts"
+import type * as Standby from "../../database-log/Standby.ts"
 import * as Node from "../../node/Node.ts"
 import * as DatabaseCache from "../../storage/DatabaseCache.ts"
 import * as DataDirectoryLock from "../../storage/DataDirectoryLock.ts"
+import * as FreeSpaceStatfs from "../../storage/FreeSpaceStatfs.ts"
 import { DatabaseRefused } from "../Failure.ts"
 import { hasData } from "./UnknownSettings.ts"
 
@@ -76,11 +78,18 @@ export const requireOf = (
     return Effect.fail(new DatabaseRefused({ message }))
   })
 
+export const of = (directory: string, cached: Cached | undefined): Standby.Cache<Error> => ({
+  last: cached?.last,
+  empty: empty(directory),
+  freeBytes: FreeSpaceStatfs.reader(directory)
+})
+
 /** No audit sees a standby, so it keeps no state that could be plaintext, or open with a removed KEK. */
-export const empty: (directory: string | undefined) => Effect.Effect<void, Error> =
-  Effect.fnUntraced(function* (directory) {
+const empty: (directory: string) => Effect.Effect<void, Error> = Effect.fnUntraced(
+  function* (directory) {
     const path = filledIn(directory)
-    if (directory === undefined || path === undefined) return
+    if (path === undefined) return
     yield* DatabaseCache.empty(directory)
     yield* Effect.logInfo(`emptied ${path}, because a standby keeps no state`)
-  })
+  }
+)

@@ -32,6 +32,7 @@ export const command = Command.make(
     ),
     database: Flag.optional(DatabaseFlags.database),
     ...DatabaseFlags.others,
+    requiresIntactLog: Flags.requireIntactLog,
     listen: Flags.listen,
     advertise: Flags.advertise,
     metricsListen: Flags.metricsListen,
@@ -98,12 +99,26 @@ export const command = Command.make(
 function placeOf(
   flags: Omit<InDatabase, "database"> & { readonly database: string | undefined }
 ): Effect.Effect<InDatabase | OnDisk, CliError.ShowHelp | DatabaseRefused> {
-  const { database, databaseLog, databasePasswordFile, directory, nodeName } = flags
+  const { database, databaseLog, databasePasswordFile, directory, nodeName, requiresIntactLog } =
+    flags
   if (database !== undefined) {
-    return Effect.succeed({ database, databaseLog, databasePasswordFile, directory, nodeName })
+    return Effect.succeed({
+      database,
+      databaseLog,
+      databasePasswordFile,
+      directory,
+      nodeName,
+      requiresIntactLog
+    })
   }
-  if ((databaseLog ?? databasePasswordFile) !== undefined) {
-    const message = `--database-${databaseLog === undefined ? "password-file" : "log"} needs --database, or SEALOG_DATABASE`
+  const [flag] =
+    Object.entries({
+      "database-log": databaseLog !== undefined,
+      "database-password-file": databasePasswordFile !== undefined,
+      "require-intact-log": requiresIntactLog
+    }).find(([, isGiven]) => isGiven) ?? []
+  if (flag !== undefined) {
+    const message = `--${flag} needs --database, or SEALOG_DATABASE`
     return Effect.fail(new DatabaseRefused({ message }))
   }
   if (directory !== undefined && nodeName !== undefined) {

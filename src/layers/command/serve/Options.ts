@@ -17,6 +17,7 @@ export interface OnDisk {
 }
 
 export interface InDatabase extends DatabaseFlags {
+  readonly requiresIntactLog: boolean
   /** Without a directory, the state is in memory, and the node has no `SOCKET`. */
   readonly directory: string | undefined
   /** It names only the traces. The node's name belongs to the log. */
