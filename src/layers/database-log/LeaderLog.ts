@@ -11,6 +11,7 @@ import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"
 import * as Semaphore from "effect/Semaphore"
 import * as Stream from "effect/Stream"
+import * as UnpooledBytes from "../../domain/bytes/UnpooledBytes.ts"
 import {
   type SharedLogFenced,
   SharedLogInUse,
@@ -369,10 +370,15 @@ export class LeaderLog {
 
   private append(
     operation: string,
-    entryRecords: LogChanges["entries"],
+    batch: LogChanges["entries"],
     records: LogChanges["records"],
     marks: ReadonlyMap<string, Uint8Array> = new Map()
   ): Effect.Effect<void, LogWriteFailure> {
+    // The cache keeps these records until the next compaction.
+    const entryRecords = batch.map(({ index, record }) => ({
+      index,
+      record: UnpooledBytes.copyOf(record)
+    }))
     const entries = entryRecords.map(({ index, record }) =>
       Result.getOrThrow(EntryRecord.decode(this.options.groupId, index, record))
     )

@@ -9,6 +9,7 @@ import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Stream from "effect/Stream"
+import * as UnpooledBytes from "../../domain/bytes/UnpooledBytes.ts"
 import type { LostKeys } from "../../domain/kv/LostKeys.ts"
 import * as KvResult from "../../domain/kv/Result.ts"
 import * as Value from "../../domain/kv/Value.ts"
@@ -63,10 +64,7 @@ const replica = (service: Replica["Service"]): Replica["Service"] => ({
 
 /** Keeps the class, because programs call `toString` on a `Buffer`. */
 function copyOf(bytes: Uint8Array): Uint8Array {
-  if (!Buffer.isBuffer(bytes)) return new Uint8Array(bytes)
-  const copy = Buffer.allocUnsafeSlow(bytes.length)
-  copy.set(bytes)
-  return copy
+  return Buffer.isBuffer(bytes) ? UnpooledBytes.copyOf(bytes) : new Uint8Array(bytes)
 }
 
 /** A state machine without type checking may answer with something other than bytes. */

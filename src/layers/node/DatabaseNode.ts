@@ -23,8 +23,8 @@ import * as Stores from "../database-log/Stores.ts"
 import * as TransportNone from "../peer/TransportNone.ts"
 import { attempt } from "../runtime/SynchronousFailure.ts"
 import * as DataDirectoryLock from "../storage/DataDirectoryLock.ts"
-import { MemoryDisk } from "../storage/MemoryDisk.ts"
 import * as NodeIdentityMemory from "../storage/NodeIdentityMemory.ts"
+import { VolatileDisk, VolatileState } from "../storage/VolatileDisk.ts"
 import * as CsprngNode from "./CsprngNode.ts"
 import * as MachineKind from "./MachineKind.ts"
 import * as Node from "./Node.ts"
@@ -76,7 +76,7 @@ export const open = <A, E, R>(
 
 const stateOf = ({ directory }: Options) =>
   directory === undefined
-    ? Layer.suspend(() => NodeMemory.stores({ disk: new MemoryDisk() }))
+    ? Layer.suspend(() => NodeMemory.stores({ disk: new VolatileDisk(VolatileState) }))
     : Node.stores({ directory, mayBeMoved: true })
 
 /**

@@ -1,17 +1,17 @@
 /**
- * An in-memory version of `FreeSpaceStatfs`. It reads the free space from a {@link MemoryDisk}.
+ * An in-memory version of `FreeSpaceStatfs`. It reads the free space from a {@link VolatileDisk}.
  *
- * This layer is meant for tests and embedders. Proof: `test/layers/storage/FreeSpace.test.ts`.
+ * Proof: `test/layers/storage/FreeSpace.test.ts`.
  */
 import * as Layer from "effect/Layer"
 import type { DiskFullFailure } from "../../domain/state/Errors.ts"
 import type { NodeConfig } from "../../services/node/NodeConfig.ts"
 import { FreeSpace } from "../../services/storage/FreeSpace.ts"
 import * as FreeSpaceStatfs from "./FreeSpaceStatfs.ts"
-import type { MemoryDisk } from "./MemoryDisk.ts"
+import type { VolatileDisk } from "./VolatileDisk.ts"
 
 export const layer = (options: {
-  readonly disk: Pick<MemoryDisk, "freeBytes">
+  readonly disk: Pick<VolatileDisk, "freeBytes">
 }): Layer.Layer<FreeSpace, DiskFullFailure, NodeConfig> =>
   Layer.effect(
     FreeSpace,

@@ -1,5 +1,5 @@
 /**
- * An in-memory version of `LeftoverFilesDirectory`. The only possible leftovers on a {@link MemoryDisk} are
+ * An in-memory version of `LeftoverFilesDirectory`. The only possible leftovers on a {@link VolatileDisk} are
  * other state generations.
  *
  * Proof: `test/contracts/Audit.ts`.
@@ -8,9 +8,9 @@ import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import type { Remain } from "../../domain/audit/MemberAudit.ts"
 import { LeftoverFiles } from "../../services/storage/LeftoverFiles.ts"
-import type { MemoryDisk } from "./MemoryDisk.ts"
+import type { VolatileDisk } from "./VolatileDisk.ts"
 
-export const layer = ({ disk }: { readonly disk: MemoryDisk }): Layer.Layer<LeftoverFiles> =>
+export const layer = ({ disk }: { readonly disk: VolatileDisk }): Layer.Layer<LeftoverFiles> =>
   Layer.succeed(LeftoverFiles, {
     read: Effect.sync(() =>
       [...disk.generations, ...(disk.asideState === undefined ? [] : ["damaged"])]

@@ -1,8 +1,8 @@
 /**
- * An in-memory version of the log environment. It stores the same records on a {@link MemoryDisk}.
+ * An in-memory version of the log environment. It stores the same records on a {@link VolatileDisk}.
  *
- * This store is meant for tests and embedders. It uses no promises or real timers. A write is durable once
- * its effect has run, and takes no time unless the disk's `logWriteMillis` sets a delay.
+ * This store uses no promises or real timers. A write is durable once its effect has run, and takes no time
+ * unless the disk's `logWriteMillis` sets a delay.
  *
  * This store behaves like the LMDB store, because both are built on `LogEnvironment`. After a crash, writes
  * from the crashed node no longer reach the disk.
@@ -16,10 +16,10 @@ import type { LocalStore } from "../../services/storage/LocalStore.ts"
 import type { RaftLogStore } from "../../services/storage/RaftLogStore.ts"
 import * as LogEnvironment from "./LogEnvironment.ts"
 import * as LogPrefix from "./LogPrefix.ts"
-import type { MemoryDisk } from "./MemoryDisk.ts"
+import type { VolatileDisk } from "./VolatileDisk.ts"
 
 export interface MemoryLogOptions {
-  readonly disk: MemoryDisk
+  readonly disk: VolatileDisk
   readonly groupId: GroupId
 }
 
@@ -47,7 +47,7 @@ export const layer = (
     })
   )
 
-const logTables = (disk: MemoryDisk, opening: number): LogEnvironment.LogTables => {
+const logTables = (disk: VolatileDisk, opening: number): LogEnvironment.LogTables => {
   const commit = (changes: LogEnvironment.LogChanges) => {
     const write = Effect.suspend(() => {
       const fault = disk.writeLog(opening, changes)

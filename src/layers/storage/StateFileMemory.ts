@@ -1,10 +1,7 @@
 /**
- * Encrypts the key names of one state on a {@link MemoryDisk}, with the same code as the LMDB store
+ * Encrypts the key names of one state on a {@link VolatileDisk}, with the same code as the LMDB store
  * (SPEC §8).
  *
- * The disk keeps two copies of a state that is sealed or has checksums, and every commit updates both.
- * `sealedTables` has the rows as a real disk would, and the state store reads those. `tables` has plaintext
- * names and no checksums, so that a test can find a row by its key.
  * Proof: `test/contracts/SealedNames.ts`.
  */
 
@@ -16,7 +13,8 @@ import { prefixOf, type StoredChange, type StoredReader } from "../../domain/nam
 import { type Changes, keyText } from "../../domain/state/Changes.ts"
 import * as FormatVersion from "../../domain/state/FormatVersion.ts"
 import { assertKey, type StateReader, tables } from "../../domain/state/StateTransaction.ts"
-import type { MemoryState, SealedTables, Tables } from "./MemoryDisk.ts"
+import type { SealedTables, Tables } from "./MemoryTables.ts"
+import type { VolatileState } from "./VolatileDisk.ts"
 
 /**
  * Returns a reader that reads the tables `meta` and `names` from `sealed`, and all other tables from
@@ -39,11 +37,11 @@ export const readerOf = (source: () => Tables, sealed: () => SealedTables): Stor
 /** A mutable wrapper around the `StateFile` of one state on a memory disk. */
 export class MemoryFile {
   readonly file: StateFile
-  private readonly state: MemoryState
+  private readonly state: VolatileState
   private isUnlocked = false
 
   /** Opens the state's file. Throws `RecordCorrupted` if one of its records is damaged. */
-  constructor(state: MemoryState, groupId: GroupId) {
+  constructor(state: VolatileState, groupId: GroupId) {
     const sealed = () => state.sealedTables
     const source = () => state.storedTables
     this.state = state
@@ -67,10 +65,7 @@ export class MemoryFile {
     return this.isUnlocked || this.file.head === undefined ? reader : lockedReader(reader)
   }
 
-  /**
-   * Computes the encrypted rows for `changes`. Then calls `commit`, which writes both the plaintext rows and
-   * the encrypted rows to the disk.
-   */
+  /** Computes the encrypted rows for `changes`. Then calls `commit`, which writes them to the disk. */
   write<A>(changes: Changes, commit: () => A): A {
     const rows = this.file.rowsFor(changes)
     if (this.file.version !== FormatVersion.first) {

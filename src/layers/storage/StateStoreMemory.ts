@@ -1,5 +1,5 @@
 /**
- * An in-memory version of the state store, on a {@link MemoryDisk}. Commits are atomic and ordered, and a
+ * An in-memory version of the state store, on a {@link VolatileDisk}. Commits are atomic and ordered, and a
  * crash can lose the most recent commits. Staged states are kept next to the current state.
  *
  * Proof: `test/contracts/StateStore.ts`, `test/contracts/StateGenerations.ts`, run by
@@ -17,8 +17,7 @@ import type { KeyLookup } from "../../domain/encryption/Envelope.ts"
 import type { GroupId, StateGeneration } from "../../domain/Ids.ts"
 import { invariant } from "../../domain/Invariant.ts"
 import { FileDamaged } from "../../domain/integrity/StateDamage.ts"
-import * as NamesRecord from "../../domain/names/NamesRecord.ts"
-import { Changes, changesOf, keyText } from "../../domain/state/Changes.ts"
+import { Changes, changesOf } from "../../domain/state/Changes.ts"
 import { DataDirectoryFailure, StateWriteFailure } from "../../domain/state/Errors.ts"
 import {
   makeTransact,
@@ -29,11 +28,11 @@ import type { StateReader } from "../../domain/state/StateTransaction.ts"
 import { RaftLogStore } from "../../services/storage/RaftLogStore.ts"
 import { StateCondition } from "../../services/storage/StateCondition.ts"
 import { type Staging, type StateSnapshot, StateStore } from "../../services/storage/StateStore.ts"
-import { copyOf, copyOfSealed, type MemoryDisk, MemoryState } from "./MemoryDisk.ts"
 import { MemoryFile, readerOf } from "./StateFileMemory.ts"
+import { type VolatileDisk, VolatileState } from "./VolatileDisk.ts"
 
 export const layer = (options: {
-  readonly disk: MemoryDisk
+  readonly disk: VolatileDisk
   /** The Raft group that the state belongs to. A Sealog node runs only group 0, which is the default. */
   readonly groupId?: GroupId
 }): Layer.Layer<StateStore, DataDirectoryFailure, RaftLogStore> =>
@@ -55,7 +54,7 @@ export const layer = (options: {
         return yield* Effect.die(damage)
       const store = make(disk, {
         groupId,
-        current: Result.getOrElse(file, () => new MemoryFile(new MemoryState(), groupId)),
+        current: Result.getOrElse(file, () => new MemoryFile(new VolatileState(), groupId)),
         keys: () => undefined
       })
       return Context.add(Context.make(StateStore, store), StateCondition, conditionOf(disk, damage))
@@ -63,7 +62,7 @@ export const layer = (options: {
   )
 
 const conditionOf = (
-  disk: MemoryDisk,
+  disk: VolatileDisk,
   damage: RecordCorrupted | undefined
 ): StateCondition["Service"] => ({
   walkRisk: () => undefined,
@@ -90,12 +89,9 @@ interface Files {
   keys: KeyLookup
 }
 
-function make(disk: MemoryDisk, files: Files): StateStore["Service"] {
+function make(disk: VolatileDisk, files: Files): StateStore["Service"] {
   const reader = following(() => files.current.file.reader)
-  const durableRows = readerOf(
-    () => disk.durableTables,
-    () => disk.state.durableSealedTables
-  )
+  const durableRows = disk.durableReader(reader)
   const writing = new Writing(disk)
   const watchers = new Watchers()
   /**
@@ -158,18 +154,14 @@ const following = (reader: () => StateReader): StateReader => ({
   createRevisionOf: (key) => reader().createRevisionOf?.(key)
 })
 
-function keep(state: MemoryState, changes: Changes): void {
+function keep(state: VolatileState, changes: Changes): void {
   state.show(changes)
   state.keep(changes)
 }
 
-const snapshotOf = (disk: MemoryDisk, files: Files): StateStore["Service"]["snapshot"] =>
+const snapshotOf = (disk: VolatileDisk, files: Files): StateStore["Service"]["snapshot"] =>
   Effect.suspend(() => {
-    const { state } = disk
-    // The file drops an earlier name key as soon as a commit has replaced it, so that commit must be in view.
-    if (hasUnflushedKeys(state)) disk.flush()
-    const sealedTables = copyOfSealed(state.durableSealedTables)
-    const tables = sealedTables.meta.size > 0 ? sealedTables : copyOf(state.durableTables)
+    const { sealedTables, tables } = disk.copyDurable()
     let isOpen = true
     const whileOpen =
       <A>(source: A) =>
@@ -191,19 +183,14 @@ const snapshotOf = (disk: MemoryDisk, files: Files): StateStore["Service"]["snap
     )
   })
 
-function hasUnflushedKeys({ durableSealedTables, sealedTables }: MemoryState): boolean {
-  const durable = durableSealedTables.meta.get(keyText(NamesRecord.key))
-  return durable !== undefined && !sealedTables.meta.get(keyText(NamesRecord.key))?.equals(durable)
-}
-
 /** Tracks whether the store can still write. Writing ends when a write fails or the disk crashes. */
 class Writing {
   readonly broken = Deferred.makeUnsafe<never, StateWriteFailure>()
-  private readonly disk: MemoryDisk
+  private readonly disk: VolatileDisk
   private readonly opening: number
   private failure: StateWriteFailure | undefined = undefined
 
-  constructor(disk: MemoryDisk) {
+  constructor(disk: VolatileDisk) {
     this.disk = disk
     this.opening = disk.opening
   }
@@ -257,7 +244,7 @@ class Writing {
 const firstBatchCount = 16
 
 const makeGenerations = (
-  disk: MemoryDisk,
+  disk: VolatileDisk,
   writing: Writing,
   files: Files
 ): Pick<StateStore["Service"], "stage" | "install"> => {
@@ -307,7 +294,7 @@ const makeGenerations = (
 }
 
 interface Progress {
-  readonly state: MemoryState
+  readonly state: VolatileState
   readonly file: MemoryFile
   isComplete: boolean
 }

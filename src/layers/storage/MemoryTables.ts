@@ -1,0 +1,129 @@
+/**
+ * The sorted tables of a state in memory.
+ *
+ * Proof: `test/contracts/StateStore.ts`, run by `test/layers/storage/MemoryStores.test.ts`.
+ */
+import { type StoredChange, type StoredTable, storedTables } from "../../domain/names/StoredRows.ts"
+import { type Changes, keyText, textsIn } from "../../domain/state/Changes.ts"
+import { SortedTexts } from "../../domain/state/SortedTexts.ts"
+import {
+  isEmptyRange,
+  type KeyRange,
+  type Row,
+  type Table,
+  tables,
+  taken
+} from "../../domain/state/StateTransaction.ts"
+
+/** One table in key order. */
+export class SortedTable {
+  private readonly values = new Map<string, Buffer>()
+  private keys = new SortedTexts()
+  private keptBytes = 0
+
+  /** The total size of the keys and values. */
+  get bytes(): number {
+    return this.keptBytes
+  }
+
+  get size(): number {
+    return this.values.size
+  }
+
+  get(key: string): Buffer | undefined {
+    return this.values.get(key)
+  }
+
+  set(key: string, value: Buffer | undefined): void {
+    const previous = this.values.get(key)
+    if (previous !== undefined) this.keptBytes -= key.length + previous.length
+    if (value === undefined) {
+      if (this.values.delete(key)) this.keys.delete(key)
+      return
+    }
+    this.keptBytes += key.length + value.length
+    if (!this.values.has(key)) this.keys.add(key)
+    this.values.set(key, value)
+  }
+
+  range(range: KeyRange): ReadonlyArray<Row> {
+    if (isEmptyRange(range)) return []
+    return taken(this.rows(textsIn(this.keys, range)), range)
+  }
+
+  /** Yields the rows from `key` on, upwards or downwards. */
+  walk(key: Uint8Array, direction: "up" | "down"): Iterable<Row> {
+    const text = keyText(key)
+    return this.rows(
+      direction === "up" ? this.keys.between(text, undefined) : this.keys.below(`${text}\0`)
+    )
+  }
+
+  private *rows(keys: Iterable<string>): Generator<Row> {
+    for (const key of keys) {
+      yield { key: Buffer.from(key, "latin1"), value: Buffer.from(this.values.get(key)!) }
+    }
+  }
+
+  copy(): SortedTable {
+    const copy = new SortedTable()
+    copy.keys = this.keys.copy()
+    copy.keptBytes = this.keptBytes
+    for (const [key, value] of this.values) copy.values.set(key, value)
+    return copy
+  }
+}
+
+/** The rows of each table of the replicated state. */
+export type Tables = Record<Table, SortedTable>
+
+export const emptyTables = (): Tables => ({
+  kv: new SortedTable(),
+  sidecar: new SortedTable(),
+  writers: new SortedTable(),
+  members: new SortedTable(),
+  sessions: new SortedTable(),
+  applied: new SortedTable(),
+  leases: new SortedTable(),
+  history: new SortedTable()
+})
+
+/**
+ * The tables as LMDB would store them. `meta` and `names` are empty unless the key names are encrypted or the
+ * rows have checksums.
+ */
+export type SealedTables = Record<StoredTable, SortedTable>
+
+export const emptySealedTables = (): SealedTables => ({
+  ...emptyTables(),
+  meta: new SortedTable(),
+  names: new SortedTable()
+})
+
+export const copyOf = (source: Tables): Tables => {
+  const copy = emptyTables()
+  for (const table of tables) copy[table] = source[table].copy()
+  return copy
+}
+
+export const copyOfSealed = (source: SealedTables): SealedTables => {
+  const copy = emptySealedTables()
+  for (const table of storedTables) copy[table] = source[table].copy()
+  return copy
+}
+
+type Copy = (value: Uint8Array) => Buffer
+
+export function write(target: Tables, changes: Changes, copy: Copy = Buffer.from): void {
+  changes.forEach((table, text, { value }) => {
+    target[table].set(text, value && copy(value))
+  })
+}
+
+export function writeSealed(
+  target: SealedTables,
+  rows: ReadonlyArray<StoredChange> = [],
+  copy: Copy = Buffer.from
+): void {
+  for (const { key, table, value } of rows) target[table].set(keyText(key), value && copy(value))
+}

@@ -1,0 +1,67 @@
+/** The memory of a node whose log is in a database follows its data, not its writes. */
+import { setFlagsFromString } from "node:v8"
+import { runInNewContext } from "node:vm"
+import { expect, it } from "@effect/vitest"
+import * as Effect from "effect/Effect"
+import * as Layer from "effect/Layer"
+import * as Logger from "effect/Logger"
+import * as TestClock from "effect/testing/TestClock"
+import { mebibyte } from "../../../src/domain/Limits.ts"
+import { Kv } from "../../../src/index.ts"
+import { MemoryDatabase, SharedLogMemory, SharedNode } from "../../../src/shared.ts"
+import { kek } from "../../support/MemoryNode.ts"
+
+setFlagsFromString("--expose-gc")
+const collect = runInNewContext("gc") as () => void
+
+const bufferBytes = Effect.sync(() => {
+  // The second collection waits until the buffers of the first have been freed.
+  collect()
+  collect()
+  return process.memoryUsage().arrayBuffers
+})
+
+const growthOf = Effect.fnUntraced(function* <E, R>(work: Effect.Effect<void, E, R>) {
+  const before = yield* bufferBytes
+  yield* work
+  return (yield* bufferBytes) - before
+})
+
+const onNode = () =>
+  Effect.provide(
+    Layer.provide(SharedNode.layerKv({ sealing: "required" }), [
+      SharedLogMemory.layer({ database: new MemoryDatabase(), log: "log" }),
+      kek(),
+      Logger.layer([])
+    ])
+  )
+
+it.effect("a node without a directory frees the values that were overwritten or deleted", () =>
+  Effect.gen(function* () {
+    const save = Effect.gen(function* () {
+      for (let at = 0; at < 20; at++) {
+        yield* Kv.put("settings", Buffer.alloc(400_000, at))
+        if (at % 2 === 0) yield* Kv.delete("settings")
+        yield* TestClock.adjust(1_000)
+      }
+    })
+    // The first round fills the cache of recent entries.
+    yield* save
+    expect(yield* growthOf(save)).toBeLessThan(4 * mebibyte)
+  }).pipe(onNode())
+)
+
+it.effect("small entries and rows keep no block of Node's buffer pool", () =>
+  Effect.gen(function* () {
+    const count = 300
+    const putSmall = Effect.fnUntraced(function* (prefix: string) {
+      for (let at = 0; at < count; at++) {
+        yield* Kv.put(`${prefix}/${at}`, Buffer.alloc(100, at))
+        // Use up the block, as large reads do.
+        for (let part = 0; part < 4; part++) Buffer.allocUnsafe(Buffer.poolSize / 4)
+      }
+    })
+    yield* putSmall("first")
+    expect(yield* growthOf(putSmall("second"))).toBeLessThan((count * Buffer.poolSize) / 4)
+  }).pipe(onNode())
+)
