@@ -2,6 +2,7 @@
 import { execFileSync } from "node:child_process"
 import { readFileSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
+import { skipWithout } from "./Programs.ts"
 
 const openssl = (...commandArguments: ReadonlyArray<string>) =>
   void execFileSync("openssl", commandArguments, { stdio: "pipe" })
@@ -22,7 +23,9 @@ export interface Given {
   readonly key: string
 }
 
+/** Skips the running test on a machine without `openssl`. */
 export const authority = (directory: string) => {
+  skipWithout("openssl")
   const pathOf = (name: string) => join(directory, name)
   const subject = ["-subj", "/CN=authority of a test"]
   openssl(

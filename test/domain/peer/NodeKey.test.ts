@@ -5,6 +5,7 @@ import { duplexPair } from "node:stream"
 import * as tls from "node:tls"
 import { describe, expect, it } from "vitest"
 import * as NodeKey from "../../../src/domain/peer/NodeKey.ts"
+import { skipWithout } from "../../support/Programs.ts"
 
 const keyOf = (fill: number) => NodeKey.ofSeed(Buffer.alloc(NodeKey.seedBytes, fill))
 const certificateOf = (fill: number) => NodeKey.certificateOf(keyOf(fill))
@@ -19,6 +20,7 @@ describe("the TLS key of a node", () => {
   })
 
   it("has a certificate that OpenSSL reads and verifies", (context) => {
+    skipWithout("openssl")
     const release = execFileSync("openssl", ["version"], { encoding: "utf8" }).trim()
     context.skip(!release.startsWith("OpenSSL"), `this needs OpenSSL, but openssl is ${release}`)
     const pem = NodeKey.pemOf(certificateOf(3))
