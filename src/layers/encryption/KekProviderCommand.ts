@@ -2,11 +2,13 @@
  * Loads the KEK from the output of a locally configured command (SPEC §4). You can therefore keep the KEK in
  * any key manager that has a command-line tool.
  *
- * The command must come only from this machine's configuration. If the command times out, its processes are
- * killed. An error never contains bytes of the KEK. The command's stderr is passed through unchanged.
+ * The command must come only from this machine's configuration. A command that hangs is killed, but an agent
+ * that it has started may outlive it. An error never contains bytes of the KEK. The command's stderr is
+ * passed through unchanged.
  * Proof: `test/layers/encryption/KekProviderCommand.test.ts`.
  */
 import { spawn } from "node:child_process"
+import type { Socket } from "node:net"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Result from "effect/Result"
@@ -33,6 +35,8 @@ export interface Options {
 type Unusable = Pick<KekUnavailable, "reason" | "detail" | "isTemporary">
 
 const defaultTimeoutMillis = 30_000
+/** How long to wait for the end of the output, once the shell has succeeded and a key has arrived. */
+const lateOutputMillis = 1_000
 
 /**
  * The exit codes after which another attempt is useless or harmful. 77 is `EX_NOPERM` in `sysexits.h`, for
@@ -67,37 +71,63 @@ const runCommand = ({
     const child = start.success.once("error", failToStart)
     const { pid } = child
     if (pid === undefined) return
-    // The shell may have exited, while a process that it started still holds the pipe.
+    const pipe = child.stdout as Socket
+    let isReading = true
+    let keyLength = 0
+    let timer: NodeJS.Timeout | undefined
     const kill = (): void => {
-      child.stdout.destroy()
+      pipe.destroy()
       killGroup(pid)
     }
-    child.stdout.on("data", (piece: Buffer) => {
-      length += piece.copy(content, length)
+    // The pipe stays open, because an agent would die of writing to a closed pipe.
+    const stopReading = (): void => {
+      isReading = false
+      clearTimeout(timer)
+      pipe.unref()
+    }
+    const succeed = (until: number): void => {
+      if (!isReading) return
+      stopReading()
+      resume(Effect.succeed(content.fill(0, until).subarray(0, until)))
+    }
+    // A process that outlives the shell may be an agent, or a filter that has yet to print the key.
+    const noteKey = (): void => {
+      if (child.exitCode !== 0 || !isKey(content.subarray(0, length))) return
+      keyLength = length
+      timer ??= setTimeout(() => succeed(keyLength), lateOutputMillis)
+    }
+    pipe.on("data", (piece: Buffer) => {
+      if (isReading) length += piece.copy(content, length)
       piece.fill(0)
+      if (!isReading) return
+      if (length < content.length) return noteKey()
+      if (keyLength > 0) return
       // The output is too long for a KEK, and might never end.
-      if (length === content.length) kill()
-    })
-    // Waiting for the pipe could turn a final exit code into a time-out, after which a PIN is tried again.
-    child.once("exit", (code) => {
-      if (code !== 0) child.stdout.destroy()
-    })
-    child.once("close", (code, signal) => {
-      if (code === 0 || length === content.length)
-        resume(Effect.succeed(content.subarray(0, length)))
-      else
-        fail(
-          code === null
-            ? `the command was killed by ${signal}`
-            : `the command exited with code ${code}`,
-          !finalCodes.has(code)
-        )
-    })
-    return Effect.sync(() => {
-      content.fill(0)
       kill()
+      succeed(length)
+    })
+    child.once("exit", (code, signal) => {
+      if (!isReading) return
+      if (code === 0) return noteKey()
+      // Waiting for the pipe could turn a final exit code into a time-out, after which a PIN is tried again.
+      stopReading()
+      const end = code === null ? `was killed by ${signal}` : `exited with code ${code}`
+      fail(`the command ${end}`, !finalCodes.has(code))
+    })
+    child.once("close", () => succeed(length))
+    return Effect.sync(() => {
+      // An agent's greeting may have spoiled the answer. The next attempt succeeds if that agent still runs.
+      const hasAnswered = child.exitCode === 0 && !isBlank(content.subarray(0, length))
+      stopReading()
+      content.fill(0)
+      if (!hasAnswered) kill()
     })
   })
+
+const isKey = (content: Buffer): boolean =>
+  Result.isSuccess(Result.map(KekContent.decode(content), (bytes) => bytes.fill(0)))
+
+const isBlank = (content: Buffer): boolean => content.every((byte) => byte <= 0x20)
 
 const killGroup = (pid: number) => {
   try {
