@@ -12,9 +12,11 @@ import * as Cause from "effect/Cause"
 import * as Config from "effect/Config"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
+import { DataDirectoryFailure } from "../../domain/state/Errors.ts"
 import type { KekProvider } from "../../services/encryption/KekProvider.ts"
 import { Replica } from "../../services/requests/Replica.ts"
 import type { StateMachine } from "../../services/requests/StateMachine.ts"
+import { HasOtherMembers } from "../peer/TransportNone.ts"
 import * as DataDirectoryLock from "../storage/DataDirectoryLock.ts"
 import * as CsprngNode from "./CsprngNode.ts"
 import type {
@@ -115,12 +117,26 @@ const withOwnParts = <A, E, R>(
   node: Layer.Layer<A, E, R>
 ) =>
   node.pipe(
+    refuseMember(options.directory),
     Layer.provide(NodeParts.layer),
     Layer.provide(Layer.effectDiscard(DataDirectoryLock.requirePlatform(options.directory))),
     Layer.provide(options.csprng ?? CsprngNode.layer),
     Layer.provide(Layer.effectDiscard(NodeOptions.checkName(options))),
     Node.isolatedAs(options)
   )
+
+/** Reports a member's directory with a tag that programs already handle. */
+const refuseMember =
+  (directory = "in memory") =>
+  <A, E, R>(node: Layer.Layer<A, E, R>): Layer.Layer<A, E | DataDirectoryFailure, R> =>
+    Layer.catchCause(node, (failure) => {
+      const cause = Cause.squash(failure)
+      return Layer.effectContext<A, E | DataDirectoryFailure, never>(
+        cause instanceof HasOtherMembers
+          ? Effect.fail(new DataDirectoryFailure({ directory, operation: "open", cause }))
+          : Effect.failCause(failure)
+      )
+    })
 
 /**
  * Fails when the node halts for any reason, and never succeeds. Race your program against this effect, so

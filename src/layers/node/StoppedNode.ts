@@ -31,4 +31,4 @@ export const absenceIn = (directory: string): NoNodeInDirectory =>
 
 /** Whether a single node died because its directory belongs to a cluster. Only the open node knows that. */
 export const hasOtherMembers = (defect: unknown): boolean =>
-  defect instanceof Error && defect.message.includes(TransportNone.noPeers)
+  defect instanceof TransportNone.HasOtherMembers

@@ -2,17 +2,24 @@
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import { invariant } from "../../domain/Invariant.ts"
+import * as ReadableError from "../../domain/ReadableError.ts"
 import { Transport } from "../../services/peer/Transport.ts"
 import { Telemetry } from "../../services/telemetry/Telemetry.ts"
 
-/** The invariant that fails if the directory of a cluster's member is opened as a single node. */
-export const noPeers = "a lone voter has no peers"
+/** The directory of a cluster's member was opened as a single node. */
+export class HasOtherMembers extends ReadableError.Tagged("HasOtherMembers") {
+  override get message(): string {
+    return "the node is a member of a cluster with other members, so it cannot run alone; open it with a layer of `Member`, such as `Member.layerKv`"
+  }
+}
 
 /** The transport for a group with a single voter. */
 export const layer: Layer.Layer<Transport> = Layer.succeed(Transport, {
   send: (messages) => invariant(messages.length === 0, "a lone voter sends no messages"),
   attach: () => {},
-  setPeers: (peers) => invariant(peers.length === 0, noPeers),
+  setPeers: (peers) => {
+    if (peers.length > 0) throw new HasOtherMembers()
+  },
   sendSnapshot: () => Effect.die(new Error("a lone voter has no peer to send a snapshot to")),
   connections: () => []
 })

@@ -13,6 +13,7 @@ import { SessionId } from "../../../src/domain/log/Request.ts"
 import * as KekProviderMemory from "../../../src/layers/encryption/KekProviderMemory.ts"
 import * as Member from "../../../src/layers/node/Member.ts"
 import { MemoryCluster } from "../../../src/layers/node/MemoryCluster.ts"
+import * as Sealog from "../../../src/layers/node/Sealog.ts"
 import { ClusterAdmin } from "../../../src/services/administration/ClusterAdmin.ts"
 import { type Leader, Leadership } from "../../../src/services/administration/Leadership.ts"
 import { Cutover } from "../../../src/services/cutover/Cutover.ts"
@@ -217,4 +218,18 @@ it.effect("a founder that starts before the other founders logs which members it
     yield* until(() => lines.of("AdmissionWaiting").length > 0)
     assert.include(String(lines.of("AdmissionWaiting")[0]?.detail), "waiting for n2, n3")
   })
+)
+
+it.effect("a single node refuses a member's disk, and the member still opens it", () =>
+  Effect.gen(function* () {
+    const { close, cluster, leader, opening } = yield* makeCluster
+    const nodeName = leader() as NodeName
+    yield* inTime(close(nodeName))
+    const alone = Sealog.layerMemory({ disk: cluster.disk(nodeName), nodeName })
+    const open = Layer.build(Layer.provide(alone, [CounterMachine.layer, kek]))
+    const failure = yield* inTime(Effect.flip(open))
+    assert.strictEqual(failure._tag, "DataDirectoryFailure")
+    assert.match(failure.message, /other members.*`Member`/)
+    yield* inTime(opening(nodeName))
+  }).pipe(Effect.provide(Logger.layer([])))
 )
