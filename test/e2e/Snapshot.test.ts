@@ -2,19 +2,26 @@
  * SPEC §16: a running cluster is saved from any member, and a new one is made of the file by whoever has
  * the KEK.
  */
-import { readFileSync, writeFileSync } from "node:fs"
+import { existsSync, readFileSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
 import { describe, expect, it } from "@effect/vitest"
+import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
+import { answered } from "../../scripts/processes/Asking.ts"
+import { SnapshotSaver } from "../../src/services/engine/SnapshotSaver.ts"
+import { KvStore } from "../../src/services/requests/KvStore.ts"
 import * as ProcessCluster from "../support/ProcessCluster.ts"
 import {
   assertRefused,
   fresh,
   json,
   sealog,
+  start,
+  stop,
   succeed,
   temporaryDirectory
 } from "../support/ProcessSealog.ts"
+import { servedNode, serving } from "../support/ServedNode.ts"
 
 const { socketOf } = ProcessCluster
 
@@ -93,3 +100,21 @@ describe("a snapshot of an encrypted cluster", () => {
       })
   )
 })
+
+it.live.each(["snapshot save", "kv export"])(
+  "SIGHUP ends %s, and leaves no partial file",
+  (command) =>
+    Effect.gen(function* () {
+      const { node } = yield* servedNode
+      const stalled = node.pipe(
+        Context.add(SnapshotSaver, { ...Context.get(node, SnapshotSaver), save: Effect.never }),
+        Context.add(KvStore, { ...Context.get(node, KvStore), range: () => Effect.never })
+      )
+      const { address } = yield* serving(stalled)
+      const out = join(yield* temporaryDirectory, "out")
+      const running = yield* start([...command.split(" "), "--out", out, "--endpoint", address])
+      yield* answered(Effect.sync(() => existsSync(out) || running.ended()))
+      expect(yield* stop(running, "SIGHUP")).toMatchObject({ signal: "SIGHUP", stderr: "" })
+      expect(existsSync(out)).toBe(false)
+    })
+)

@@ -39,7 +39,8 @@ export class OutputFailure extends Data.TaggedError("OutputFailure")<{ readonly 
  */
 const ignoreErrorEvent = () => {}
 
-const listen = (stream: Output) => {
+/** Keeps a failed write from crashing the process. */
+export const listen = (stream: Output): void => {
   // Never remove the listener: the `error` event may fire after the callback of `write` has run.
   if (!stream.listeners("error").includes(ignoreErrorEvent)) stream.on("error", ignoreErrorEvent)
 }

@@ -2,8 +2,7 @@
  * The process that a command runs in: its arguments, environment and streams.
  *
  * The default is the real process. A test can provide another value to run commands inside the test process,
- * several at once and in isolation. A test cannot replace signals or `process.exit` in this way. Only three
- * commands use those: `sealog serve`, `sealog run` and `sealog lock`.
+ * several at once and in isolation. A test cannot replace signals or `process.exit` in this way.
  * Proof: `test/e2e/InProcess.test.ts`.
  */
 import * as Context from "effect/Context"

@@ -83,6 +83,8 @@ export const erase: Effect.Effect<void> = Effect.map(CommandProcess, ({ stderr }
 /** Redraws the progress line on stderr until the scope closes, and then erases it. Skips an empty line. */
 const keepDrawing = Effect.fnUntraced(function* (line: Effect.Effect<string>, pauseMillis: number) {
   const { stderr } = yield* CommandProcess
+  // A write to a closed terminal fails, and the command must still remove its partial file.
+  Output.listen(stderr)
   const show = Effect.map(line, (text) => {
     if (text === "") return
     drawn.add(stderr)

@@ -1,4 +1,6 @@
-/** Takes over the signals of `sealog run` and `sealog lock`. Proof: `test/e2e/Run.test.ts`. */
+/** Takes over the signals of a command. Proof: `test/e2e/Run.test.ts`, `test/e2e/Snapshot.test.ts`. */
+import * as Effect from "effect/Effect"
+import * as Latch from "effect/Latch"
 
 export const all = [
   "SIGTERM",
@@ -34,3 +36,22 @@ export function forward(
     for (const restore of restorers) restore()
   }
 }
+
+/**
+ * Lets SIGHUP interrupt `work`, so that it removes its partial file, before the signal ends the process.
+ * This overrides no `nohup`, because Node.js restores the signal's default action when it starts.
+ */
+export const cleanUpOnHangup = <A, E, R>(work: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> =>
+  Effect.suspend(() => {
+    const hangup = Latch.makeUnsafe()
+    const onSignal = (): void => void hangup.openUnsafe()
+    return Effect.acquireUseRelease(
+      Effect.sync(() => process.on("SIGHUP", onSignal)),
+      () => Effect.raceFirst(work, Effect.andThen(hangup.await, Effect.interrupt)),
+      () =>
+        Effect.sync(() => {
+          process.off("SIGHUP", onSignal)
+          if (hangup.isOpen()) process.kill(process.pid, "SIGHUP")
+        })
+    )
+  })

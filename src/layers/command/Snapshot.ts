@@ -29,6 +29,7 @@ import * as Output from "./Output.ts"
 import { CommandProcess } from "./Process.ts"
 import * as Progress from "./Progress.ts"
 import * as RestoredAccess from "./RestoredAccess.ts"
+import * as Signals from "./Signals.ts"
 import * as SkipDamaged from "./SkipDamaged.ts"
 import * as ConfigFile from "./serve/ConfigFile.ts"
 import * as Warnings from "./Warnings.ts"
@@ -65,10 +66,13 @@ const answerOf = (out: string, { bytes, head }: SnapshotSave.Saved) => {
 
 /** Saves a snapshot to a new file. */
 export const backup = (client: RpcClientSocket.Client, path: string) =>
-  Effect.map(Progress.metered(SnapshotSave.toFile(client, path)), (copy) => {
-    const { json, text } = answerOf(path, copy)
-    return { json, text: `${text}, to ${path}` }
-  })
+  Effect.map(
+    Progress.metered(Signals.cleanUpOnHangup(SnapshotSave.toFile(client, path))),
+    (copy) => {
+      const { json, text } = answerOf(path, copy)
+      return { json, text: `${text}, to ${path}` }
+    }
+  )
 
 const save = Command.make(
   "save",
@@ -297,7 +301,7 @@ const rewrap = Command.make(
     const result = yield* Effect.provide(
       Progress.metered(
         rewrap({ path, out, slots, authentication: flags, prove: requestProof(client) })
-      ),
+      ).pipe(Signals.cleanUpOnHangup),
       yield* KekSource.layerOf(flags)
     )
     const names = slots.map(({ name }) => name)
