@@ -1,4 +1,5 @@
 /** What the line on a terminal says. */
+import { EventEmitter } from "node:events"
 import { expect, it } from "@effect/vitest"
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
@@ -65,7 +66,10 @@ it.effect(
   () =>
     Effect.gen(function* () {
       const lines: Array<string> = []
-      const stderr = { isTTY: true, write: (text: string) => lines.push(text) }
+      const stderr = Object.assign(new EventEmitter(), {
+        isTTY: true,
+        write: (text: string) => lines.push(text)
+      })
       const size = yield* Deferred.make<number>()
       const progress = yield* make({ unit: "keys" }, Deferred.await(size)).pipe(
         Effect.provideService(CommandProcess, { stderr } as never)
@@ -76,6 +80,7 @@ it.effect(
       yield* Deferred.succeed(size, 400)
       yield* TestClock.adjust("2 seconds")
       expect(lines.at(-1)).toContain("25 % of 400 keys")
+      expect(() => stderr.emit("error", new Error("EIO")), "a closed terminal").not.toThrow()
     })
 )
 
