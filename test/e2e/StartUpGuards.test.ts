@@ -271,7 +271,7 @@ const spoilings: ReadonlyArray<Spoiling> = [
     phase: 0,
     spoil: (directory) =>
       StoppedDirectory.pointLog(directory, () => ({ generation: 3 as StateGeneration })),
-    says: /cannot be used \(open state\): .*damaged \(it is missing, or its disk is not mounted\); replace this node/
+    says: /cannot be used \(open state\): .*damaged \(it is missing, or its disk is not mounted\); .*if it is on disk, replace this node/
   },
   {
     what: "a gap in the log",

@@ -1,6 +1,7 @@
 /** The errors that decoders return for invalid bytes. */
 
 import * as Schema from "effect/Schema"
+import * as CacheAdvice from "../CacheAdvice.ts"
 import * as ErrorCode from "../ErrorCode.ts"
 import * as Explanation from "../Explanation.ts"
 import * as ReadableError from "../ReadableError.ts"
@@ -74,8 +75,9 @@ export class TextUnreadable extends ReadableError.WithSchema<TextUnreadable>()("
 }
 
 /** What to do about a damaged data directory. A member's directory must never come from a backup. */
-export const damageAdvice: string =
+export const damageAdvice: string = CacheAdvice.repairOr(
   "replace this node if the cluster has other members, and otherwise run `sealog recover --skip-damaged` or restore the cluster from a backup"
+)
 
 /** `EFBIG`: a damaged list of free pages can send a write far beyond the file's end. */
 const fileTooLarge = 27

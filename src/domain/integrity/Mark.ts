@@ -1,4 +1,5 @@
 /** The mark of a member whose state is damaged (SPEC §26). A mark never contains the name of a key. */
+import * as CacheAdvice from "../CacheAdvice.ts"
 
 /**
  * How the damage was found, from the mildest finding to the gravest. A graver reason replaces a milder one.
@@ -31,13 +32,18 @@ export const rebuildAdvice =
 const rebuilds =
   "`sealog check` names the keys. The member rebuilds its state if a healthy member can provide it, at most once a day; --rebuild-state lifts that limit"
 
-/** What `sealog status` and the web page say about a marked member. */
-export const details: Readonly<Record<Reason, string>> = {
-  differs:
-    "its rows differ from another member's, and no majority says which are right. Run `sealog check`, and restart the wrong member with --rebuild-state",
-  read: `a read met a damaged row; ${rebuilds}`,
-  scan: `its state has damaged rows; ${rebuilds}`,
-  outvoted: `its rows differ from those of a majority; ${rebuilds}`,
-  apply: `an entry needs a damaged row; ${rebuilds}`,
-  unreadable: `its state file cannot be read; ${rebuilds}`
+const findings: Readonly<Record<Reason, string>> = {
+  differs: "its rows differ from another member's, and no majority says which are right",
+  read: "a read met a damaged row",
+  scan: "its state has damaged rows",
+  outvoted: "its rows differ from those of a majority",
+  apply: "an entry needs a damaged row",
+  unreadable: "its state file cannot be read"
+}
+
+/** What `sealog status` and the web page say about a marked node. */
+export function detailOf(reason: Reason, { isCache }: { readonly isCache: boolean }): string {
+  if (reason === "differs")
+    return `${findings.differs}. Run \`sealog check\`, and restart the wrong member with --rebuild-state`
+  return `${findings[reason]}; ${isCache ? CacheAdvice.restart : rebuilds}`
 }

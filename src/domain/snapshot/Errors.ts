@@ -1,5 +1,6 @@
 /** The errors for an unusable snapshot (SPEC §16). */
 import * as Schema from "effect/Schema"
+import * as CacheAdvice from "../CacheAdvice.ts"
 import * as ReadableError from "../ReadableError.ts"
 
 /** The bytes are not a snapshot, or the snapshot is incomplete or damaged. */
@@ -72,6 +73,8 @@ export class StateDamaged extends ReadableError.WithSchema<StateDamaged>()("Stat
   detail: Schema.String
 }) {
   override get message(): string {
-    return `the state is damaged, so it was not copied: ${this.detail}. Run \`sealog check\`, and use a healthy member. If there is none, save the other keys with \`sealog kv export --skip-damaged\` or \`sealog recover --skip-damaged\``
+    const advice =
+      "run `sealog check`, and use a healthy member. If there is none, save the other keys with `sealog kv export --skip-damaged` or `sealog recover --skip-damaged`"
+    return `the state is damaged, so it was not copied: ${this.detail}; ${CacheAdvice.repairOr(advice)}`
   }
 }

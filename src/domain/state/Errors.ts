@@ -1,6 +1,7 @@
 /** The failures of the state environment and the data directory. */
 import * as Schema from "effect/Schema"
 import { adviceOnWrite } from "../bytes/Errors.ts"
+import * as CacheAdvice from "../CacheAdvice.ts"
 import * as ErrorCode from "../ErrorCode.ts"
 import * as Explanation from "../Explanation.ts"
 import { NodeName } from "../Ids.ts"
@@ -137,7 +138,7 @@ export class NoNodeInDirectory extends ReadableError.WithSchema<NoNodeInDirector
   override get message() {
     if (this.isDenied === true)
       return `permission denied: this user cannot read ${this.directory}; ${adviceOnOwner(this.directory)}`
-    return `${this.directory} does not contain a node's data; use the directory that you passed to \`serve --data-dir\`. With --database, that directory is only a cache: work on a backup from \`snapshot save\` instead`
+    return `${this.directory} does not contain a node's data; use the directory that you passed to \`serve --data-dir\`. With --database, that directory is only a cache: work on a backup from \`snapshot save\` instead. ${CacheAdvice.rescue}`
   }
 }
 

@@ -5,6 +5,7 @@
 import * as Command from "effect/cli/Command"
 import * as Flag from "effect/cli/Flag"
 import * as Effect from "effect/Effect"
+import * as ShellCommand from "../../domain/ShellCommand.ts"
 import { AnswerTellsFailure, jsonOf } from "./Failure.ts"
 import * as Flags from "./Flags.ts"
 import * as KekSource from "./KekSource.ts"
@@ -56,6 +57,11 @@ export const command = Command.make(
     const missing =
       "if this member lagged behind the lost members, the most recent writes are missing"
     const source = result.lostRecords?.includes("log") ? "state" : "log"
+    // Without its log, a member's directory looks like a cache.
+    const ifCache =
+      source === "state"
+        ? `if ${directory} is the cache of a log in a database, run \`${ShellCommand.of("sealog", "log", "move", "--data-dir", into, "--database-log", "NEW_NAME")}\`, and start the instances with that name and empty directories. Otherwise:\n`
+        : ""
     const open =
       lastIndex > commitIndex
         ? `; entries ${commitIndex + 1} to ${lastIndex} are kept too, although it is unknown whether they were acknowledged to clients`
@@ -81,7 +87,7 @@ export const command = Command.make(
         ...(yield* SkipDamaged.report(result)),
         ...(incomplete && { ...jsonOf(incomplete), missingTo: incomplete.missingTo })
       },
-      text: `${into} has ${keyCount} keys, recovered from ${nodeName}'s ${source} up to entry ${lastIndex}${open}\n${missing}\nthis is a new cluster, so recover on one node only: start ${nodeName} on this directory, then let other nodes join with empty directories; never start the old members again${RestoredAccess.textOf(result)}`
+      text: `${into} has ${keyCount} keys, recovered from ${nodeName}'s ${source} up to entry ${lastIndex}${open}\n${ifCache}${missing}\nthis is a new cluster, so recover on one node only: start ${nodeName} on this directory, then let other nodes join with empty directories; never start the old members again${RestoredAccess.textOf(result)}`
     })
     yield* Warnings.print(warningsOf(into, result))
     if (incomplete !== undefined) return yield* new AnswerTellsFailure({ cause: incomplete })

@@ -21,6 +21,7 @@ import * as Result from "effect/Result"
 import { ApplyFailed } from "../../domain/apply/Errors.ts"
 import * as ReplicatedState from "../../domain/apply/ReplicatedState.ts"
 import { damageAdvice, RecordCorrupted } from "../../domain/bytes/Errors.ts"
+import * as CacheAdvice from "../../domain/CacheAdvice.ts"
 import * as Explanation from "../../domain/Explanation.ts"
 import { RaftUnwrapFailed, SealedStateNotEnabled } from "../../domain/encryption/Errors.ts"
 import { type LogIndex, NodeName, type Term } from "../../domain/Ids.ts"
@@ -79,7 +80,7 @@ export interface Survivor {
 
 export class NeverAMember extends ReadableError.Tagged("NeverAMember") {
   override get message() {
-    return "that node never received data from a cluster, so it has nothing to recover; use the directory of another member"
+    return `that directory has no log entries. Either its node never received data from a cluster, so use the directory of another member. Or it is the cache of a log in a database. ${CacheAdvice.rescue}`
   }
 }
 

@@ -4,6 +4,7 @@
  */
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
+import * as CacheAdvice from "../../domain/CacheAdvice.ts"
 
 /** An open file that a start would not find. */
 export interface Detached {
@@ -27,13 +28,13 @@ export const OpenFiles: Context.Reference<OpenFiles> = Context.Reference("sealog
   defaultValue: () => noFiles
 })
 
+const advice: string = CacheAdvice.repairOr("run `sealog status` before you stop the node")
+
 /** Fails with the result of `refusal` if a file is detached. */
 export const requireAttached = <E>(
   { check }: OpenFiles,
   refusal: (detail: string) => E
 ): Effect.Effect<void, E> =>
   Effect.flatMap(check, (detached) =>
-    detached === undefined
-      ? Effect.void
-      : Effect.fail(refusal(`${detached.detail}; run \`sealog status\` before you stop the node`))
+    detached === undefined ? Effect.void : Effect.fail(refusal(`${detached.detail}; ${advice}`))
   )

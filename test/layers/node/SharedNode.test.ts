@@ -91,7 +91,10 @@ describe("a node whose log is in a database", () => {
         yield* Effect.gen(function* () {
           const { appliedIndex } = yield* NodeStatus.status
           yield* write(30)
-          assert.strictEqual((yield* Effect.flip(get("a")))._tag, "ValueCorrupted")
+          const error = yield* Effect.flip(get("a"))
+          assert.strictEqual(error._tag, "ValueCorrupted")
+          for (const text of [error.message, (yield* NodeStatus.status).damage?.detail])
+            assert.include(text, "restart the node, which rebuilds a damaged cache")
           assert.isAtMost(stored(), appliedIndex)
           assert.isAtMost(database.read(log).head.trimmed.index, stored())
         }).pipe(Effect.provide(open(directory)))
