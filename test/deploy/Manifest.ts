@@ -1,12 +1,15 @@
 /** Parses the Kubernetes manifests and `deploy/Containerfile` for the tests in this folder. */
 import { readFileSync } from "node:fs"
 import { join } from "node:path"
-import type { IStatefulSet } from "kubernetes-models/apps/v1"
+import type { IDeployment, IStatefulSet } from "kubernetes-models/apps/v1"
+import type { ICronJob } from "kubernetes-models/batch/v1"
 import type { IPodDisruptionBudget } from "kubernetes-models/policy/v1"
 import type { IPersistentVolumeClaim, IPod, IService } from "kubernetes-models/v1"
 import { parseAllDocuments } from "yaml"
 
 export type Described =
+  | ICronJob
+  | IDeployment
   | IPersistentVolumeClaim
   | IPod
   | IPodDisruptionBudget
@@ -27,12 +30,12 @@ export const parse = (text: string): ReadonlyArray<Described> =>
 export const text = textOf("kubernetes.yaml")
 export const described = parse(text)
 export const forRestore: ReadonlyArray<Described> = parse(textOf("kubernetes-restore.yaml"))
+export const forDatabase: ReadonlyArray<Described> = parse(textOf("kubernetes-database.yaml"))
 
-export const ofKind = <K extends Described["kind"]>(kind: K) =>
-  [...described, ...forRestore].find((one) => one.kind === kind) as Extract<
-    Described,
-    { readonly kind: K }
-  >
+export const ofKind = <K extends Described["kind"]>(
+  kind: K,
+  all: ReadonlyArray<Described> = [...described, ...forRestore]
+) => all.find((one) => one.kind === kind) as Extract<Described, { readonly kind: K }>
 
 const containerFile = textOf("Containerfile")
 const path = "/usr/local/bin:/usr/bin:/bin"

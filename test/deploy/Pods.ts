@@ -1,5 +1,5 @@
 /**
- * Runs the pods of `deploy/kubernetes.yaml` without Kubernetes. Each pod has its own host, with the
+ * Runs the pods of a manifest in `deploy` without Kubernetes. Each pod has its own host, with the
  * settings, names, volumes, modes and user that the manifest specifies, and can write nowhere else. The
  * program comes from this checkout, or from the image that `npm run -s image` has built.
  *
@@ -18,7 +18,7 @@ import {
 } from "node:fs"
 import { basename, join } from "node:path"
 import * as Effect from "effect/Effect"
-import type { IContainer, IEnvVar, IVolume } from "kubernetes-models/v1"
+import type { IContainer, IEnvVar, IPodSpec, IVolume } from "kubernetes-models/v1"
 import * as NodeProcess from "../../scripts/processes/NodeProcess.ts"
 import type { Hosts } from "../machines/Hosts.ts"
 import * as Manifest from "./Manifest.ts"
@@ -33,9 +33,8 @@ export const namespace = "default"
 
 const { metadata: set, spec } = Manifest.ofKind("StatefulSet")
 const { replicas, template, volumeClaimTemplates } = spec!
-const pod = template.spec!
-const { fsGroup, runAsGroup, runAsUser } = pod.securityContext as Record<string, number>
-const [container] = pod.containers as [IContainer]
+/** Every manifest has the same user. */
+const { fsGroup, runAsGroup, runAsUser } = template.spec!.securityContext as Record<string, number>
 
 const checkout = join(import.meta.dirname, "../..")
 const program = { from: checkout, to: checkout, isReadOnly: true }
@@ -47,14 +46,19 @@ export const names = Array.from({ length: replicas! }, (_, ordinal) => `${set!.n
 /** Resolves a container's variables. `$(NAME)` expands to a variable that is defined earlier. */
 export const environmentOf = (
   variables: ReadonlyArray<IEnvVar>,
-  fields: Readonly<Record<string, string>>
+  fields: Readonly<Record<string, string>>,
+  secrets: Secrets = {}
 ): Readonly<Record<string, string>> => {
   const environment: Record<string, string> = {}
   for (const { name, value = "", valueFrom } of variables) {
-    environment[name] =
-      valueFrom === undefined
-        ? value.replace(/\$\(([\w.-]+)\)/g, (whole, other) => environment[other] ?? whole)
-        : fields[valueFrom.fieldRef!.fieldPath]!
+    const { fieldRef, secretKeyRef: secret } = valueFrom ?? {}
+    if (fieldRef) environment[name] = fields[fieldRef.fieldPath]!
+    else if (secret) environment[name] = Buffer.from(secrets[secret.name!]![secret.key]!).toString()
+    else
+      environment[name] = value.replace(
+        /\$\(([\w.-]+)\)/g,
+        (whole, other) => environment[other] ?? whole
+      )
   }
   return environment
 }
@@ -124,10 +128,14 @@ export interface Options {
   /** The directory that holds the volumes. */
   readonly directory: string
   readonly hosts: Hosts
+  /** The default is the pod of `deploy/kubernetes.yaml`. */
+  readonly pod?: IPodSpec
 }
 
 /** Controls the pods by name, such as `sealog-0`. */
-export const make = ({ directory, hosts }: Options) => {
+export const make = ({ directory, hosts, pod = template.spec! }: Options) => {
+  const [container] = pod.containers as [IContainer]
+  const secretsByPod = new Map<string, Secrets>()
   const volumeOf = (name: string, volume: string) => join(directory, name, volume)
 
   const launch = (
@@ -147,7 +155,10 @@ export const make = ({ directory, hosts }: Options) => {
     for (const [variable, value] of Object.entries(changes)) {
       if (value !== undefined) changed.push({ name: variable, value })
     }
-    const environment = { ...Manifest.imageEnvironment, ...environmentOf(changed, fields) }
+    const environment = {
+      ...Manifest.imageEnvironment,
+      ...environmentOf(changed, fields, secretsByPod.get(name))
+    }
     const user = [`--reuid=${runAsUser}`, `--regid=${runAsGroup}`, `--groups=${fsGroup}`]
     const rights = ["--no-new-privs", "--inh-caps=-all", "--bounding-set=-all"]
     return {
@@ -165,12 +176,27 @@ export const make = ({ directory, hosts }: Options) => {
   /** Creates the pod's volumes, or updates its secrets. */
   const provision = (name: string, secrets: Secrets): void => {
     for (const { metadata } of volumeClaimTemplates!) claim(volumeOf(name, metadata!.name!))
-    for (const volume of pod.volumes!) writeSecrets(volumeOf(name, volume.name), volume, secrets)
+    for (const volume of pod.volumes!) {
+      if (volume.projected) writeSecrets(volumeOf(name, volume.name), volume, secrets)
+      else claim(volumeOf(name, volume.name))
+    }
+    secretsByPod.set(name, secrets)
   }
+
+  /** Creates the pod, and starts its container. */
+  const create = Effect.fnUntraced(function* (
+    name: string,
+    secrets: Secrets,
+    changes: Changes = {}
+  ) {
+    provision(name, secrets)
+    return yield* NodeProcess.start(container.args!, launch(name, changes))
+  })
 
   return {
     volumeOf,
     provision,
+    create,
     /** Runs a `kubectl exec` line of the manual. A redirected file is in `directory`, and passes a pipe. */
     executeLine: (line: string) => {
       const [, stdinFlag, name, words, arrow, file] =
@@ -187,11 +213,8 @@ export const make = ({ directory, hosts }: Options) => {
       return Effect.scoped(Effect.flatMap(started, ({ end }) => end))
     },
     /** Creates the pod and waits until its node serves. */
-    start: Effect.fnUntraced(function* (name: string, secrets: Secrets, changes: Changes = {}) {
-      provision(name, secrets)
-      const started = yield* NodeProcess.start(container.args!, launch(name, changes))
-      return yield* NodeProcess.ready(started)
-    }),
+    start: (...given: Parameters<typeof create>) =>
+      Effect.flatMap(create(...given), (started) => NodeProcess.ready(started)),
     /** `kubectl exec NAME -- sealog …` */
     execute: (name: string, ...line: ReadonlyArray<string>) =>
       Effect.scoped(Effect.flatMap(NodeProcess.start(line, launch(name, {})), ({ end }) => end))

@@ -151,6 +151,7 @@ describe("the npm package", () => {
     const configurations = [
       "alerts.yaml",
       "grafana.json",
+      "kubernetes-database.yaml",
       "kubernetes-restore.yaml",
       "kubernetes.yaml"
     ]
