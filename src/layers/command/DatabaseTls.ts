@@ -47,7 +47,8 @@ export const make: (tls: Tls) => Effect.Effect<DatabaseTls, DatabaseRefused, Sco
         const files = yield* read
         const changed = files.filter((file, index) => file?.equals(current[index]!) === false)
         if (changed.length === 0) return
-        if (!changed.every(isWholePem)) return yield* Effect.fail("a file is not complete PEM text")
+        if (!changed.every(isWholePem))
+          return yield* Effect.fail("a file is not complete and valid PEM")
         const context = yield* contextOf(files, tls)
         if (!isPair(files)) return yield* Effect.fail("the key does not match the certificate")
         options.secureContext = context
@@ -104,9 +105,11 @@ const contextOf = ([ca, cert, key]: Files, tls: Tls): Effect.Effect<SecureContex
     catch: (cause) => (cause as Error).message
   })
 
-/** Node accepts a file of authorities that is empty or cut off. */
+/** Node accepts a file of authorities that is empty, cut off or garbled. */
 function isWholePem(file: Buffer | undefined): boolean {
   const text = String(file)
+  const isCertificate = Result.isSuccess(Result.try(() => new X509Certificate(text)))
+  if (!isCertificate && !text.includes("PRIVATE KEY")) return false
   const endCount = text.match(/-----END [\w ]+-----/g)?.length
   return endCount !== undefined && endCount === text.match(/-----BEGIN/g)?.length
 }

@@ -44,6 +44,7 @@ it.effect("half-replaced files leave the last usable set in use, with one warnin
     for (const [path, content] of [
       [authorityFile, undefined],
       [authorityFile, ""],
+      [authorityFile, next.certificate.replaceAll("\n", "\r")],
       [authorityFile, next.certificate + next.certificate.slice(0, 200)],
       [authorityFile, next.certificate.repeat(10_000)],
       [certificateFile, next.certificate],
