@@ -26,7 +26,7 @@ import { Audit } from "../../src/services/cleanup/Audit.ts"
 import { EncryptionAdmin } from "../../src/services/encryption/EncryptionAdmin.ts"
 import { Keystore } from "../../src/services/encryption/Keystore.ts"
 import { Applier as ApplierService } from "../../src/services/engine/Applier.ts"
-import { RaftEngine } from "../../src/services/engine/RaftEngine.ts"
+import { type ProposedEntry, RaftEngine } from "../../src/services/engine/RaftEngine.ts"
 import { seen, swap } from "../support/SwappedLayers.ts"
 import type * as Planted from "./Planted.ts"
 import { noncesOfCounters } from "./PlantedNonceBugs.ts"
@@ -184,8 +184,11 @@ const sealedAtPropose = swapped(() => {
     swap(RaftEngine, (engine) => ({
       ...engine,
       propose: (proposal) => {
-        const payload = Result.getOrThrow(Payload.decode(proposal.body))
-        return engine.propose({ ...proposal, body: Payload.encode(mapPuts(payload, seal)) })
+        const sealed = <Entry extends ProposedEntry>(entry: Entry): Entry => {
+          const payload = Result.getOrThrow(Payload.decode(entry.body))
+          return { ...entry, body: Payload.encode(mapPuts(payload, seal)) }
+        }
+        return engine.propose({ ...sealed(proposal), following: proposal.following?.map(sealed) })
       }
     }))
   ]

@@ -19,6 +19,7 @@ export type Invariant =
   | "lock"
   | "names"
   | "once"
+  | "order"
   | "task"
   | "watch"
 
@@ -86,6 +87,7 @@ export const breaks: Readonly<Record<string, Broken>> = {
   compactsTooFar: ["halt"],
   sendsBeforePersisting: lost,
   appliesOutOfOrder: ["I6"],
+  reversesRound: ["order"],
   leavesOutEntry: ["I6"],
   readsBeforeApplied: ["I10"],
   taskDies: ["task"],

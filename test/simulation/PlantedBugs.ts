@@ -21,6 +21,8 @@ import { type Failed, WriteCall } from "../../src/layers/client/WriteCall.ts"
 import { RaftEngineReceived } from "../../src/layers/engine/PeerMessageFilter.ts"
 import { type Caller, MemoryNetwork } from "../../src/layers/peer/MemoryNetwork.ts"
 import { MemoryDisk } from "../../src/layers/storage/MemoryDisk.ts"
+import { RaftEngine } from "../../src/services/engine/RaftEngine.ts"
+import { swap } from "../support/SwappedLayers.ts"
 import { clusterId } from "../support/TestCluster.ts"
 import * as Planted from "./Planted.ts"
 import * as PlantedApplyBugs from "./PlantedApplyBugs.ts"
@@ -29,7 +31,7 @@ import * as PlantedGateBugs from "./PlantedGateBugs.ts"
 import * as PlantedNameBugs from "./PlantedNameBugs.ts"
 import * as PlantedNonceBugs from "./PlantedNonceBugs.ts"
 import * as PlantedPrograms from "./PlantedPrograms.ts"
-import { both, type Method, patched } from "./PlantedServices.ts"
+import { both, type Method, patched, swapped } from "./PlantedServices.ts"
 import { inLog, inState } from "./PlantedStores.ts"
 import * as PlantedWatchBugs from "./PlantedWatchBugs.ts"
 import * as PlantedWriterBugs from "./PlantedWriterBugs.ts"
@@ -251,6 +253,20 @@ export const all: Readonly<Record<string, Planted.Bug>> = {
       committedEntries: swapFirstTwo(committedEntries)
     })),
     seed: 23
+  },
+  /** The entries of a round reach the log in reverse. Each request still gets its own answer. */
+  reversesRound: {
+    ...swapped(() => [
+      swap(RaftEngine, (engine) => ({
+        ...engine,
+        propose: (proposal) => {
+          const [first, ...following] = [proposal, ...(proposal.following ?? [])].toReversed()
+          return engine.propose({ ...proposal, ...first, following })
+        }
+      }))
+    ]),
+    program: PlantedPrograms.slowDisks,
+    seed: 3
   },
   leavesOutEntry: {
     ...inReady(({ committedEntries }) => ({

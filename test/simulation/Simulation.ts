@@ -15,6 +15,7 @@ import { Copies } from "./Copies.ts"
 import { type Step, steps } from "./CutoverSteps.ts"
 import * as Impostor from "./Impostor.ts"
 import { closedMillisMax } from "./invariants/BarrierOpens.ts"
+import * as RequestsInOrder from "./invariants/RequestsInOrder.ts"
 import { LeaseHolders } from "./LeaseHolders.ts"
 import { LockHolders } from "./LockHolders.ts"
 import { cellOf, Nemesis } from "./Nemesis.ts"
@@ -23,6 +24,7 @@ import * as Planted from "./Planted.ts"
 import { type FaultKind, kinds, type Program } from "./Program.ts"
 import { checkEqualLogs, checkEqualStates, checkNoncesOfLogs } from "./ReplicasCheck.ts"
 import { checkSealedLog } from "./SealedLogCheck.ts"
+import * as SplitBatches from "./SplitBatches.ts"
 import * as Strangers from "./Strangers.ts"
 import { Watchers } from "./Watchers.ts"
 import { World } from "./World.ts"
@@ -56,6 +58,8 @@ export const states = [
   "copySpokeAfter",
   "copyAsked",
   "entrySealed",
+  "roundOfSeveral",
+  "roundWhileDraining",
   "leaderChanged",
   "leaderFellAtCommit",
   "rotated",
@@ -134,7 +138,9 @@ export function simulate(program: Program, planted: Planted.Planted = Planted.no
     world.alarms.report(findings)
   }
   try {
-    planted.during(runAll)
+    SplitBatches.during(program.seed, () =>
+      RequestsInOrder.during(findings, () => planted.during(runAll))
+    )
   } finally {
     restoreSizes()
   }

@@ -205,6 +205,14 @@ export class World {
         this.watch.turned(watched)
         return applyChange(change)
       }
+      const propose = raft.propose.bind(raft)
+      raft.propose = (drafts) => {
+        const proposed = propose(drafts)
+        if (drafts.length === 1 || proposed._tag !== "Appended") return proposed
+        this.findings.reach("roundOfSeveral")
+        if (node.watched?.barrier?.().isClosed) this.findings.reach("roundWhileDraining")
+        return proposed
+      }
       return raft
     }
     const { isSealed = false, levelLimit = Level.newest } = this.program.founding ?? {}

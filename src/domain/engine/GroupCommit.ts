@@ -1,10 +1,10 @@
 /**
  * A size-limited queue that groups user requests into batches. Each batch becomes one log entry (SPEC §9).
  *
- * Batches keep the order of arrival, and all requests in a batch have the same term. Each batch has three
- * limits: the number of requests, their total size, and the total size of their answers. An oversized
- * request, or a request with `isAlone`, gets its own batch. The coordinator, not this queue, answers the
- * callers.
+ * The batches that share one sync form a round. A round keeps the order of arrival, and all its requests have
+ * the same term. The number of requests and their total size are limited per round, and the total size of
+ * their answers per batch. An oversized request gets its own round, and a request with `isAlone` its own
+ * batch. The coordinator, not this queue, answers the callers.
  * Proof: `test/domain/engine/GroupCommit.test.ts`.
  */
 import type { Term } from "../Ids.ts"
@@ -29,6 +29,12 @@ export interface GroupCommitLimits {
    */
   readonly batchAnswerBytesMax: number
 }
+
+/** The batches of one sync, in order. No batch is empty. */
+export type Round<W> = ReadonlyArray<ReadonlyArray<W>>
+
+/** Each entry is sealed and stored by itself, so this bounds the work of one round. */
+export const roundEntriesMax = 16
 
 /** The mutable queue of requests that wait for a batch. Each coordinator has one queue. */
 export class GroupCommit<W extends Waiting> {
@@ -69,27 +75,32 @@ export class GroupCommit<W extends Waiting> {
     return true
   }
 
-  /** Removes and returns the next batch, which is empty if no request waits. */
-  takeBatch(): ReadonlyArray<W> {
+  /** Removes and returns the next round, which is empty if no request waits. */
+  takeRound(): Round<W> {
     const { batchAnswerBytesMax, batchBytesMax, batchCountMax } = this.limits
-    const batch: Array<W> = []
+    const round: Array<Array<W>> = []
+    let previous: W | undefined
+    let count = 0
     let bytes = 0
     let answerBytes = 0
     for (const next of this.waiting) {
       const { answerBytesMax, isAlone, request, term } = next
-      const first = batch[0]
-      const isApart = isAlone || first?.isAlone || term !== first?.term
-      const isFull =
-        batch.length === batchCountMax ||
-        bytes + request.length > batchBytesMax ||
-        answerBytes + answerBytesMax > batchAnswerBytesMax
-      if (first !== undefined && (isApart || isFull)) break
+      const isFull = count === batchCountMax || bytes + request.length > batchBytesMax
+      if (previous !== undefined && (isFull || term !== previous.term)) break
+      const isApart = previous === undefined || previous.isAlone || isAlone
+      if (isApart || answerBytes + answerBytesMax > batchAnswerBytesMax) {
+        if (round.length === roundEntriesMax) break
+        round.push([])
+        answerBytes = 0
+      }
+      round.at(-1)!.push(next)
+      count += 1
       bytes += request.length
       answerBytes += answerBytesMax
-      batch.push(next)
+      previous = next
     }
-    for (const member of batch) this.waiting.delete(member)
+    for (const batch of round) for (const member of batch) this.waiting.delete(member)
     this.bytes -= bytes
-    return batch
+    return round
   }
 }

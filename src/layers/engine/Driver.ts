@@ -9,6 +9,7 @@
 import * as Effect from "effect/Effect"
 import type * as Result from "effect/Result"
 import type { Resealing } from "../../domain/apply/RewriteRecord.ts"
+import * as Command from "../../domain/encryption/Command.ts"
 import { CutoverInFlight } from "../../domain/encryption/Errors.ts"
 import * as SidecarState from "../../domain/encryption/SidecarState.ts"
 import { AppendGuard } from "../../domain/engine/AppendGuard.ts"
@@ -37,7 +38,12 @@ import type { Draft, Rejected } from "../../domain/raft/Proposing.ts"
 import type { Ready } from "../../domain/raft/Ready.ts"
 import type { QuiescenceBarrier } from "../../services/cutover/QuiescenceBarrier.ts"
 import type { Applier } from "../../services/engine/Applier.ts"
-import type { Intake, Proposal, ProposeRejection } from "../../services/engine/RaftEngine.ts"
+import type {
+  Intake,
+  Proposal,
+  ProposedEntry,
+  ProposeRejection
+} from "../../services/engine/RaftEngine.ts"
 import type { NodeSettings } from "../../services/node/NodeConfig.ts"
 import type { Telemetry } from "../../services/telemetry/Telemetry.ts"
 import { EntrySealer, registrationAnswer, type Parts as WriterParts } from "./EntrySealer.ts"
@@ -70,9 +76,8 @@ export class Driver {
   private readonly parts: Parts
   private readonly pending = new PendingProposals()
   private readonly transfer = new PendingTransfer()
-  /** Entries appended in this round that are not durable yet. */
-  private appended: Array<{ readonly position: Position.Position; readonly resume: AppendResume }> =
-    []
+  /** Proposals appended in this round that are not durable yet. */
+  private appended: Array<AppendedProposal> = []
   private awaitingSealing: Array<SealingResume> = []
   /** Snapshots that arrived in this round. */
   private arrived: Array<SnapshotArrived> = []
@@ -155,7 +160,7 @@ export class Driver {
     this.guard.appended(ready.entries)
     const appended = this.appended
     this.appended = []
-    for (const { position, resume } of appended) resume(Effect.succeed(position))
+    for (const { positions, resume } of appended) resume(Effect.succeed(positions[0]!))
     for (const { index, requestId } of ready.readStates) this.reads.confirmed(requestId, index)
   }
 
@@ -235,7 +240,8 @@ export class Driver {
     this.awaitingSealing = []
     // The entries in `appended` are not on disk yet, so their proposers must get a `NodeStopped` error, not a
     // `Stopped` event. Remove these proposers from `pending` before `pending.stopped` sends that event.
-    for (const { position } of appended) this.pending.forget(position)
+    for (const position of appended.flatMap(({ positions }) => positions))
+      this.pending.forget(position)
     this.pending.stopped(reason)
     for (const { resume } of appended) resume(stopped)
     this.reads.stopped(reason)
@@ -277,32 +283,45 @@ export class Driver {
   }
 
   private appendProposal(proposal: Proposal, resume: AppendResume): void {
+    const { following = [], term, toBeSealed } = proposal
+    const entries = [proposal, ...following]
+    // The guard has judged the proposal as a whole, so it could not stop plaintext behind such a marker.
+    invariant(
+      following.length === 0 || !entries.some(({ body }) => Command.isEnableRaftEnvelope(body)),
+      "a cutover marker is proposed alone"
+    )
+    const positions = this.append(entries.map((entry) => this.draftOf(entry, toBeSealed)))
+    if ("_tag" in positions) return resume(Effect.fail(this.refusalOf(positions)))
+    for (const [offset, position] of positions.entries()) {
+      const { body, timeline } = entries[offset]!
+      invariant(position.term === term, "a proposal is appended in the expected term")
+      this.parts.telemetry.counters.entriesAppended += 1
+      if (!toBeSealed) this.guard.proposed(position.index, body)
+      this.timelines.appended(position, timeline)
+    }
+    this.appended.push({ positions, resume })
+  }
+
+  private draftOf({ body, onEvent }: ProposedEntry, toBeSealed: boolean): AwaitedDraft {
     const proposalId = this.nextProposalId
     this.nextProposalId = BigInt.asUintN(64, proposalId + 1n)
-    const { body, onEvent, term, toBeSealed } = proposal
     const data = (position: Position.Position) =>
       toBeSealed
         ? this.writer.sealed({ proposalId, body }, position)
         : ProposalEnvelope.encode({ proposalId, body })
-    const appended = this.append({ kind: "normal", data, proposalId }, () => onEvent)
-    if ("_tag" in appended) return resume(Effect.fail(this.refusalOf(appended)))
-    invariant(appended.term === term, "a proposal is appended in the expected term")
-    this.parts.telemetry.counters.entriesAppended += 1
-    if (!toBeSealed) this.guard.proposed(appended.index, body)
-    this.timelines.appended(appended, proposal.timeline)
-    this.appended.push({ position: appended, resume })
+    return { kind: "normal", data, proposalId, waiting: () => onEvent }
   }
 
-  /** Appends an entry for a caller. The outcome goes to the callback that `waiting(index)` returns. */
-  private append(
-    { data, kind, proposalId }: Draft & { readonly proposalId?: ProposalId },
-    waiting: (index: LogIndex) => (event: ProposalEvent) => void
-  ): Position.Position | Rejected {
-    const proposed = this.parts.raft.propose([{ kind, data }])
+  /** Appends all entries in order, or none. */
+  private append(drafts: ReadonlyArray<AwaitedDraft>): ReadonlyArray<Position.Position> | Rejected {
+    const proposed = this.parts.raft.propose(drafts)
     if (proposed._tag !== "Appended") return proposed
-    const { from: index, term } = proposed
-    this.pending.appended(index, { term, proposalId, onEvent: waiting(index) })
-    return { index, term }
+    const { from, term } = proposed
+    return drafts.map(({ proposalId, waiting }, offset) => {
+      const index = Position.plus(from, offset)
+      this.pending.appended(index, { term, proposalId, onEvent: waiting(index) })
+      return { index, term }
+    })
   }
 
   /** Returns why the proposal is rejected, if it is. The checks follow the order of SPEC §9, §10, §13. */
@@ -333,10 +352,13 @@ export class Driver {
     const refusal = this.refusalIn(term)
     if (refusal !== undefined) return resume(Effect.fail(refusal))
     const data = MembershipChange.encode(change)
-    const appended = this.append(
-      { kind: "membership", data },
-      (index) => (event) => resume(changeAnswer(index, event))
-    )
+    const appended = this.append([
+      {
+        kind: "membership",
+        data,
+        waiting: (index) => (event) => resume(changeAnswer(index, event))
+      }
+    ])
     if (!("_tag" in appended)) return
     if (appended._tag !== "MembershipChangeRefused") {
       return resume(Effect.fail(this.refusalOf(appended)))
@@ -349,10 +371,9 @@ export class Driver {
     const refusal = this.refusalIn(term)
     if (refusal !== undefined) return resume(Effect.fail(refusal))
     const data = this.writer.registrationOf(writer)
-    const appended = this.append(
-      { kind: "registration", data },
-      () => (event) => resume(registrationAnswer(event))
-    )
+    const appended = this.append([
+      { kind: "registration", data, waiting: () => (event) => resume(registrationAnswer(event)) }
+    ])
     if ("_tag" in appended) resume(Effect.fail(this.refusalOf(appended)))
   }
 
@@ -425,6 +446,17 @@ export class Driver {
     for (const resume of this.awaitingSealing) resume(answer)
     this.awaitingSealing = []
   }
+}
+
+interface AwaitedDraft extends Draft {
+  readonly proposalId?: ProposalId
+  /** Returns the callback that gets the entry's outcome. */
+  readonly waiting: (index: LogIndex) => (event: ProposalEvent) => void
+}
+
+interface AppendedProposal {
+  readonly positions: ReadonlyArray<Position.Position>
+  readonly resume: AppendResume
 }
 
 type ChangeMembership = Extract<Input, { readonly _tag: "ChangeMembership" }>

@@ -31,15 +31,23 @@ import type { Position } from "../../domain/raft/Position.ts"
 import type { Status } from "../../domain/raft/Status.ts"
 import type { EngineFailure } from "./EngineFailure.ts"
 
-export interface Proposal {
+export interface ProposedEntry {
   /** The encoded payload of the log entry (SPEC §7). The engine encrypts it if `toBeSealed` is set. */
   readonly body: Uint8Array
-  /** The term in which the proposal was accepted. The engine refuses the proposal in any other term. */
-  readonly term: Term
-  readonly toBeSealed: boolean
   readonly onEvent: (event: ProposalEvent) => void
   /** The engine notes here the times at which the entry was written and committed. */
   readonly timeline?: Timeline
+}
+
+export interface Proposal extends ProposedEntry {
+  /** The term in which the proposal was accepted. The engine refuses the proposal in any other term. */
+  readonly term: Term
+  readonly toBeSealed: boolean
+  /**
+   * Further entries, which get the next indexes in this order and share the sync. The engine appends all
+   * entries of a proposal, or none. A cutover marker must be proposed alone.
+   */
+  readonly following?: ReadonlyArray<ProposedEntry> | undefined
 }
 
 /** Whether the engine accepts proposals, and in which term (SPEC §13). */
@@ -85,10 +93,10 @@ export class RaftEngine extends Context.Service<
   {
     readonly intake: () => Intake
     /**
-     * Appends one proposal, and returns when the proposal is durable in this node's log. If the call fails,
-     * `proposal.onEvent` is never called. If the error is `NodeStopped`, the proposal may still be in the
-     * log, because a failed write may have reached the disk. After any other error, the proposal is not in
-     * the log.
+     * Appends one proposal, and returns its first position when all its entries are durable in this node's
+     * log. If the call fails, no `onEvent` gets a final event. If the error is `NodeStopped`, the proposal
+     * may still be in the log, because a failed write may have reached the disk. After any other error, the
+     * proposal is not in the log.
      */
     readonly propose: (proposal: Proposal) => Effect.Effect<Position, ProposeRejection>
     /**

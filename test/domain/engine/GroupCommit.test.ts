@@ -18,17 +18,17 @@ const request = (bytes: number, term = 1): Waiting => ({
 })
 
 describe("group commit (SPEC §9)", () => {
-  it("ends a batch at the count limit, at the byte limit, and when the term changes", () => {
+  it("ends a round at the count limit, at the byte limit, and when the term changes", () => {
     const group = new GroupCommit<Waiting>(limits)
     const all = [5, 5, 5, 5, 16, 5].map((bytes) => request(bytes))
     const other = request(1, 2)
     for (const waiting of [...all, other]) group.add(waiting)
-    expect(group.takeBatch()).toEqual(all.slice(0, 3))
-    expect(group.takeBatch()).toEqual(all.slice(3, 4))
-    expect(group.takeBatch()).toEqual(all.slice(4, 5))
-    expect(group.takeBatch()).toEqual(all.slice(5, 6))
-    expect(group.takeBatch()).toEqual([other])
-    expect(group.takeBatch()).toEqual([])
+    expect(group.takeRound()).toEqual([all.slice(0, 3)])
+    expect(group.takeRound()).toEqual([all.slice(3, 4)])
+    expect(group.takeRound()).toEqual([all.slice(4, 5)])
+    expect(group.takeRound()).toEqual([all.slice(5, 6)])
+    expect(group.takeRound()).toEqual([[other]])
+    expect(group.takeRound()).toEqual([])
     expect([group.count, group.pendingBytes]).toEqual([0, 0])
   })
 
@@ -36,26 +36,33 @@ describe("group commit (SPEC §9)", () => {
     const group = new GroupCommit<Waiting>(limits)
     const all = [6, 4, 1, 11, 0].map((answerBytesMax) => ({ ...request(1), answerBytesMax }))
     for (const waiting of all) group.add(waiting)
-    expect(group.takeBatch()).toEqual(all.slice(0, 2))
-    expect(group.takeBatch()).toEqual(all.slice(2, 3))
-    expect(group.takeBatch()).toEqual(all.slice(3, 4))
-    expect(group.takeBatch()).toEqual(all.slice(4))
+    expect(group.takeRound()).toEqual([all.slice(0, 2), all.slice(2, 3)])
+    expect(group.takeRound()).toEqual([all.slice(3, 4), all.slice(4)])
   })
 
-  it("gives an oversized request its own batch", () => {
+  it("gives an oversized request its own round", () => {
     const group = new GroupCommit<Waiting>(limits)
     const large = request(90)
     group.add(large)
     group.add(request(1))
-    expect(group.takeBatch()).toEqual([large])
+    expect(group.takeRound()).toEqual([[large]])
   })
 
   it("puts a request that is marked isAlone in a batch of its own", () => {
     const group = new GroupCommit<Waiting>(limits)
     const [first, alone, last] = [request(1), { ...request(1), isAlone: true }, request(1)]
     for (const waiting of [first, alone, { ...alone }, last]) group.add(waiting)
-    for (const batch of [[first], [alone], [alone], [last]])
-      expect(group.takeBatch()).toEqual(batch)
+    expect(group.takeRound()).toEqual([[first], [alone], [alone]])
+    group.add(alone)
+    group.add(first)
+    expect(group.takeRound()).toEqual([[last], [alone], [first]])
+  })
+
+  it("ends a round at 16 batches, and fills the last of them", () => {
+    const group = new GroupCommit<Waiting>({ ...limits, batchCountMax: 1_024 })
+    for (let added = 0; added < 35; added++) group.add({ ...request(0), answerBytesMax: 5 })
+    expect(group.takeRound().map(({ length }) => length)).toEqual(Array(16).fill(2))
+    expect(group.takeRound().map(({ length }) => length)).toEqual([2, 1])
   })
 
   it("queues requests up to its count and byte limits, but accepts a request of any size into an empty queue", () => {
@@ -77,14 +84,20 @@ describe("group commit (SPEC §9)", () => {
     for (let step = 0; step < 3_000; step++) {
       const action = numbers.below(4)
       if (action <= 1) {
-        const added = request(numbers.below(30), 1 + Math.floor(step / 500))
+        const added = {
+          ...request(numbers.below(30), 1 + Math.floor(step / 500)),
+          isAlone: step % 3 === 0
+        }
         waiting.push(added)
         group.add(added)
       } else if (action === 2) {
-        const batch = group.takeBatch()
-        expect(batch).toEqual(waiting.splice(0, batch.length))
-        expect(new Set(batch.map(({ term }) => term)).size).toBeLessThanOrEqual(1)
-        taken.push(...batch)
+        const round = group.takeRound().flat()
+        expect(round).toEqual(waiting.splice(0, round.length))
+        expect(new Set(round.map(({ term }) => term)).size).toBeLessThanOrEqual(1)
+        const bytes = round.reduce((sum, one) => sum + one.request.length, 0)
+        expect(round.length === 1 || bytes <= limits.batchBytesMax).toBe(true)
+        expect(round.length).toBeLessThanOrEqual(limits.batchCountMax)
+        taken.push(...round)
       } else {
         const pool = numbers.below(2) === 0 ? waiting : taken
         const gone = pool[numbers.below(pool.length)]
