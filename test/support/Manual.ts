@@ -15,3 +15,15 @@ export const folder = (name: string): string =>
     .toSorted()
     .map((path) => readFileSync(path, "utf8"))
     .join("\n")
+
+/** Returns the code blocks between a heading and the next heading, without the indentation of a list. */
+export function blocksOf(name: string, heading: string): ReadonlyArray<string> {
+  const section = page(name)
+    .split(/^#+ /m)
+    .find((text) => text.startsWith(`${heading}\n`))
+  if (section === undefined) throw new Error(`${name} has no heading "${heading}"`)
+  return Array.from(
+    section.matchAll(/^( *)```(?:sh|sql|ts)\n(.*?)^ *```$/gms),
+    ([, indent, text]) => text!.replaceAll(new RegExp(`^${indent}`, "gm"), "")
+  )
+}

@@ -34,17 +34,6 @@ import { kek } from "../../support/MemoryNode.ts"
 const root = join(import.meta.dirname, "../../..")
 const [embed, reference] = ["embed/postgresql", "reference/postgresql"]
 
-/** Returns the code blocks between a heading and the next heading, without the indentation of a list. */
-function blocksOf(page: string, heading: string): ReadonlyArray<string> {
-  const section = Manual.page(page)
-    .split(/^#+ /m)
-    .find((text) => text.startsWith(`${heading}\n`))
-  expect(section, heading).toBeDefined()
-  return Array.from(section!.matchAll(/^( *)```(?:sh|ts)\n(.*?)^ *```$/gms), ([, indent, text]) =>
-    text!.replaceAll(new RegExp(`^${indent}`, "gm"), "")
-  )
-}
-
 /** Writes a program of the manual to a new folder, where it imports the sources. */
 const programOf = Effect.fnUntraced(function* (text: string) {
   const folder = yield* TemporaryDirectory.make("program")
@@ -73,7 +62,9 @@ interface Loops {
 
 const loops = Effect.gen(function* () {
   const headings = ["Listing the logs", "Changing the KEK of every log"]
-  const { path } = yield* programOf(headings.flatMap((at) => blocksOf(reference, at)).join("\n"))
+  const { path } = yield* programOf(
+    headings.flatMap((at) => Manual.blocksOf(reference, at)).join("\n")
+  )
   return yield* Effect.promise((): Promise<Loops> => import(path))
 })
 
@@ -143,7 +134,7 @@ recipe(
     expect(yield* filesWithPlaintext).toContain("pg_wal")
 
     const next = yield* Postgres.start({ hasStandby: false })
-    yield* shell(blocksOf(embed, "Copies that no audit can see")[0], folder, {
+    yield* shell(Manual.blocksOf(embed, "Copies that no audit can see")[0], folder, {
       OLD: url,
       NEW: next
     })
@@ -203,7 +194,7 @@ recipe(
 recipe(
   "the manual's example of an SQL client that reads its password from a file can open and write a log",
   function* (url, folder) {
-    const { path } = yield* programOf(blocksOf(reference, "Change the password")[0]!)
+    const { path } = yield* programOf(Manual.blocksOf(reference, "Change the password")[0]!)
     const { database } = yield* Effect.promise(() => import(path))
     writeFileSync(join(folder, "password"), "secret\n")
     const client: Layer.Layer<SqlClient> = database(url, join(folder, "password"))
@@ -250,7 +241,7 @@ recipe(
 recipe(
   "after the manual's commands restore a database dump, a log opens only once the node's newer local state is deleted",
   function* (url, folder) {
-    const [backUp, restore] = blocksOf(reference, "Back up and restore")
+    const [backUp, restore] = Manual.blocksOf(reference, "Back up and restore")
     const withDirectory = { ...required, directory: join(folder, "state") }
     yield* Effect.gen(function* () {
       yield* Effect.all([write, compact, Kv.put("after the snapshot", "kept")])
@@ -286,7 +277,10 @@ recipe(
         )
     )
     expect(yield* logsByTable).toEqual(Array(4).fill(["kept", deleted]))
-    yield* shell(blocksOf(reference, "Delete a log")[0], folder, { DATABASE: url, LOG: deleted })
+    yield* shell(Manual.blocksOf(reference, "Delete a log")[0], folder, {
+      DATABASE: url,
+      LOG: deleted
+    })
     expect(yield* logsByTable).toEqual(Array(4).fill(["kept"]))
     expect(yield* open("kept", required)(read)).toBe(value)
     expect(yield* open(deleted, required)(read)).toBeUndefined()
@@ -298,7 +292,7 @@ recipe(
   function* (url, folder) {
     yield* query("REVOKE ALL ON SCHEMA public FROM PUBLIC")
     yield* Stream.runDrain(SharedLogSql.names())
-    yield* shell(blocksOf(reference, "A restricted role")[0], folder, { DATABASE: url })
+    yield* shell(Manual.blocksOf(reference, "A restricted role")[0], folder, { DATABASE: url })
     const movable = MovableNode.layerKv({
       ...plain,
       directory: join(folder, "node"),
@@ -326,7 +320,7 @@ it.live(
   () =>
     Effect.gen(function* () {
       const { folder, path } = yield* programOf(
-        blocksOf("embed/encryption", "Encrypting a running node")[0]!
+        Manual.blocksOf("embed/encryption", "Encrypting a running node")[0]!
       )
       const options = { cwd: folder, variables: ProgramRun.keepsCompiled }
       const { code, stderr } = yield* Effect.promise(() =>
