@@ -32,7 +32,8 @@ export class StateCopy {
   private tableAt = 0
   private from: Uint8Array | undefined = undefined
   private fromText = ""
-  private readonly noted = new Map<Table, Map<string, Uint8Array>>()
+  /** The keys are texts, because a key's bytes can be a view of a whole entry or of Node's buffer pool. */
+  private readonly noted = new Map<Table, Set<string>>()
   /** The number of rows that must be copied again. */
   notedCount = 0
 
@@ -52,15 +53,15 @@ export class StateCopy {
    * this for each commit, before copying more rows.
    */
   changed(changes: Changes): void {
-    changes.forEach((table, text, { key }) => {
+    changes.forEach((table, text) => {
       if (!this.isBehind(table, text)) return
       let keys = this.noted.get(table)
       if (keys === undefined) {
-        keys = new Map()
+        keys = new Set()
         this.noted.set(table, keys)
       }
       if (!keys.has(text)) this.notedCount += 1
-      keys.set(text, key)
+      keys.add(text)
     })
   }
 
@@ -83,10 +84,11 @@ export class StateCopy {
     const rows: Array<CopiedRow> = []
     let bytes = 0
     for (const [table, keys] of this.noted) {
-      for (const [text, key] of keys) {
+      for (const text of keys) {
         if (rows.length >= pageRowsMax || bytes >= pageBytesMax) return rows
         keys.delete(text)
         this.notedCount -= 1
+        const key = Buffer.from(text, "latin1")
         const value = this.reader.get(table, key)
         if (value !== undefined) this.verify(table, { key, value })
         rows.push({ table, key, value })

@@ -1,7 +1,7 @@
 /** SPEC §18: a copy that is made while the state changes ends up equal to the state. */
 import { describe, expect, it } from "@effect/vitest"
 import { StateCopy } from "../../../src/domain/snapshot/StateCopy.ts"
-import { Changes, keyText, readerOver } from "../../../src/domain/state/Changes.ts"
+import { Changes, changesOf, keyText, readerOver } from "../../../src/domain/state/Changes.ts"
 import { type StateReader, type Table, tables } from "../../../src/domain/state/StateTransaction.ts"
 import { seededNumbers } from "../../support/SeededNumbers.ts"
 
@@ -38,6 +38,16 @@ const make = () => {
 }
 
 describe("copying the state while writes continue", () => {
+  it("keeps no view of a changed key, which would hold the key's whole entry or pool block", () => {
+    const { copy } = make()
+    while (!copy.isThrough) copy.next()
+    const entry = Buffer.alloc(65_536, 0xe4)
+    copy.changed(changesOf([{ table: "kv", key: entry.subarray(0, 2), value: undefined }]))
+    const { key } = copy.again()[0]!
+    expect([...key]).toEqual([0xe4, 0xe4])
+    expect(key.buffer === entry.buffer).toBe(false)
+  })
+
   it("copies a row again only if it changed after it was copied", () => {
     const { commit, copied, copy, reader, take } = make()
     commit([
