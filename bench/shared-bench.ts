@@ -49,7 +49,7 @@ const flags = {
   ),
   keys: Flag.Int("keys").pipe(
     Flag.withDefault(100_000),
-    Flag.withDescription("With --service: number of keys for the start with an empty directory")
+    Flag.withDescription("With --service: number of keys for the start and for the memory")
   ),
   json: Flag.Boolean("json").pipe(
     Flag.withDefault(false),

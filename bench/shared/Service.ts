@@ -1,13 +1,16 @@
 /**
  * Measures `sealog serve --database` on a local PostgreSQL: its rates beside one node on disk, its takeovers,
- * and its start with an empty directory. Both sides are encrypted, and values have 1 KiB.
+ * its start with an empty directory, and its memory without a directory. Both sides are encrypted, and values
+ * have 1 KiB.
  */
 import { join } from "node:path"
+import { chunksOf } from "effect/Array"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as NodeProcess from "../../scripts/processes/NodeProcess.ts"
 import * as TemporaryDirectory from "../../scripts/processes/TemporaryDirectory.ts"
+import { KvOperation } from "../../src/client.ts"
 import * as SealogClient from "../../src/layers/client/SealogClient.ts"
 import { KvStore } from "../../src/services/requests/KvStore.ts"
 import { summaryOf } from "../../test/support/Summary.ts"
@@ -36,8 +39,8 @@ const makePlace = Effect.fnUntraced(function* (url: string) {
     onDisk: Effect.suspend(() =>
       NodeProcess.start([...common, ...empty(), "--name", "n1"], launch)
     ),
-    instance: (log: string) =>
-      NodeProcess.start([...common, ...empty(), "--database", url, "--database-log", log], launch)
+    instance: (log: string, state: ReadonlyArray<string> = empty()) =>
+      NodeProcess.start([...common, ...state, "--database", url, "--database-log", log], launch)
   }
 })
 type Place = Effect.Success<ReturnType<typeof makePlace>>
@@ -103,6 +106,20 @@ const timeTakeovers = Effect.fnUntraced(function* (place: Place, { rounds }: Opt
   }
 }, Effect.scoped)
 
+/** Runs `work`, and samples the anonymous memory of a process meanwhile. */
+const withPeak = Effect.fnUntraced(function* <A, E>(
+  { pid }: NodeProcess.Running,
+  work: Effect.Effect<A, E>
+) {
+  let peakBytes = 0
+  const sample = Effect.sync(() => {
+    peakBytes = Math.max(peakBytes, Footprint.anonymousBytesOf(pid))
+  })
+  yield* Effect.forkScoped(Effect.forever(Effect.delay(sample, 100)))
+  const result = yield* Effect.tap(work, () => sample)
+  return { mebibytes: Math.round(peakBytes / 2 ** 20), result }
+}, Effect.scoped)
+
 const timeStart = Effect.fnUntraced(function* (place: Place, keyCount: number) {
   const log = `start${keyCount}`
   const writer = yield* place.instance(log)
@@ -110,14 +127,30 @@ const timeStart = Effect.fnUntraced(function* (place: Place, keyCount: number) {
   writer.kill("SIGTERM")
   yield* writer.end
   const instance = yield* place.instance(log)
-  let peakBytes = 0
-  const sample = Effect.sync(() => {
-    peakBytes = Math.max(peakBytes, Footprint.anonymousBytesOf(instance.pid))
-  })
-  yield* Effect.forkScoped(Effect.forever(Effect.delay(sample, 100)))
-  const seconds = yield* secondsOf(instance.firstLine)
+  const { mebibytes, result: seconds } = yield* withPeak(instance, secondsOf(instance.firstLine))
   console.log(
-    `start with an empty directory, ${keyCount} keys: ${seconds.toFixed(1)} s, at most ${(peakBytes / 2 ** 20).toFixed(0)} MiB anonymous`
+    `start with an empty directory, ${keyCount} keys: ${seconds.toFixed(1)} s, at most ${mebibytes} MiB anonymous`
+  )
+}, Effect.scoped)
+
+const overwriteCount = 10
+const putsPerTransaction = 100
+
+/** Fills a holder that has no directory, and then overwrites every key ten times. */
+const measureMemory = Effect.fnUntraced(function* (place: Place, keyCount: number) {
+  const holder = yield* place.instance(`memory${keyCount}`, [])
+  const store = yield* storeOf(holder)
+  const value = Buffer.alloc(Callers.valueBytes, 0x5a)
+  const puts = Array.from({ length: keyCount }, (_, at) => KvOperation.put(`key-${at}`, value))
+  const writeAll = Effect.forEach(
+    chunksOf(puts, putsPerTransaction),
+    (onSuccess) => store.txn({ compares: [], onSuccess, onFailure: [] }),
+    { concurrency: 4, discard: true }
+  )
+  const peak = Effect.map(withPeak(holder, writeAll), ({ mebibytes }) => mebibytes)
+  const [first, ...later] = yield* Effect.replicateEffect(peak, 1 + overwriteCount)
+  console.log(
+    `no directory, ${keyCount} keys: at most ${first} MiB anonymous while filling, and ${later.join(", ")} MiB in ${overwriteCount} overwrites of every key`
   )
 }, Effect.scoped)
 
@@ -125,6 +158,8 @@ export const run = Effect.fnUntraced(function* (options: Options) {
   const place = yield* makePlace(options.url)
   yield* compareRates(place, options)
   yield* timeTakeovers(place, options)
-  for (const keyCount of [Math.ceil(options.keys / 10), options.keys])
+  for (const keyCount of [Math.ceil(options.keys / 10), options.keys]) {
     yield* timeStart(place, keyCount)
+    yield* measureMemory(place, keyCount)
+  }
 })
