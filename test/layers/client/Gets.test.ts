@@ -16,7 +16,7 @@ const inTurn = { concurrency: "unbounded" } as const
 const connected = Effect.gen(function* () {
   const { address } = yield* servedNode
   const scope = yield* Scope.make()
-  const client = SealogClient.layer({ endpoints: [address], deadline: "2 seconds" })
+  const client = SealogClient.layer({ endpoints: [address] })
   const store = Context.get(yield* Layer.buildWithScope(client, scope), KvStore)
   return { store, scope }
 })
