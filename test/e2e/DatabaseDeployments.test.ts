@@ -101,9 +101,8 @@ describe("a new instance of a service on PostgreSQL", () => {
       yield* server.query(statement)
       yield* expectRefusal(["--config", path("config")])
     }
-    expect((yield* Process.sealog("serve", "--require-intact-log")).stderr).toContain(
-      "needs --database"
-    )
+    const onDisk = ["serve", "--listen", "127.0.0.1:0", "--require-intact-log"]
+    expect((yield* Process.sealogProcess(...onDisk)).stderr).toContain("needs --database")
   })
 
   it("warns of rows that went back to plaintext, and gets nothing from a client with an access file", function* () {

@@ -1,9 +1,10 @@
 /** A service outlasts the troubles of its database, but never accepts a loss of writes in silence. */
 import { cpSync, rmSync } from "node:fs"
-import { describe, expect } from "@effect/vitest"
+import { describe, expect, it as test } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Postgres from "../../scripts/processes/Postgres.ts"
 import { fresh, type Instance, it, on } from "../support/DatabaseService.ts"
+import * as Mount from "../support/Mount.ts"
 import * as Process from "../support/ProcessSealog.ts"
 
 const expectLoss = Effect.fnUntraced(function* (instance: Instance) {
@@ -88,6 +89,25 @@ describe("a service on PostgreSQL", () => {
     yield* holder(0, log)
     expect(yield* succeed("kv", "get", "late")).toBe("2\n")
   })
+
+  test.live(
+    "leaves a full disk for a standby with room, which may share the holder's address",
+    (context) =>
+      Effect.gen(function* () {
+        context.skip(Postgres.missing !== undefined, Postgres.missing)
+        const disk = yield* Mount.tmpfs({ sizeMebibytes: 400 })
+        if (typeof disk === "string") return context.skip(`no tmpfs here, reason: ${disk}`)
+        const { addresses, holder, kek, path, standby, succeed, url } = yield* fresh
+        const first = yield* holder(0, [...kek, "--data-dir", `${disk.path}/a`])
+        expect(yield* disk.remount("size=200m")).toBeUndefined()
+        const full = yield* standby(1, [...kek, "--data-dir", `${disk.path}/b`])
+        const flags = ["--database", url, "--listen", addresses[0], "--data-dir", path("c")]
+        yield* (yield* Process.start(["serve", ...flags, ...kek])).firstLine
+        yield* first.said(/event=SeatLost.*cache is full/)
+        yield* succeed("kv", "put", "a", "1")
+        expect(full.stderr()).not.toContain("SeatTaken")
+      })
+  )
 
   it("stops a standby that saw an entry which is lost together with its holder", function* () {
     const { holder, kek, moment, standby, succeed } = yield* fresh

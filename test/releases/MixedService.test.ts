@@ -4,7 +4,7 @@ import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import * as Postgres from "../../scripts/processes/Postgres.ts"
 import * as ReleasedPrograms from "../../scripts/processes/ReleasedPrograms.ts"
-import { Kv, SealogClient } from "../../src/index.ts"
+import { Kv, SealogClient } from "../../src/client.ts"
 import { fresh, until } from "../support/DatabaseService.ts"
 import * as Process from "../support/ProcessSealog.ts"
 
@@ -25,6 +25,7 @@ it.live(
           yield* Kv.put(`k${count}`, "1")
           count += 1
         }
+        for (let at = 0; at < count; at++) expect(yield* Kv.getText(`k${at}`)).toBe("1")
       }).pipe(
         Effect.provide(SealogClient.layer({ endpoints: addresses, deadline: "2 minutes" })),
         Effect.forkChild
@@ -46,10 +47,7 @@ it.live(
       }
       isWriting = false
       yield* Fiber.join(writer)
-      expect(JSON.parse(yield* succeed("status", "--json"))).toMatchObject({
-        keyCount: count,
-        revision: count
-      })
+      expect(JSON.parse(yield* succeed("status", "--json")).revision).toBe(count)
 
       const restore = yield* moment
       yield* succeed("kv", "put", "late", "1")

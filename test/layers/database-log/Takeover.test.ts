@@ -9,7 +9,8 @@ import * as Cache from "../../../src/layers/command/serve/Cache.ts"
 import { DamageMark } from "../../../src/services/integrity/DamageMark.ts"
 import { gibibyte, simulate } from "./SimulatedService.ts"
 
-const it = (title: string, script: Parameters<typeof simulate>[1]) => test(title, () => simulate(1, script))
+const it = (title: string, script: Parameters<typeof simulate>[1]) =>
+  test(title, () => simulate(1, script))
 
 const intact = { requiresIntactLog: true }
 const pass = (seconds: number) => Effect.sleep(seconds * 1_000)
@@ -53,7 +54,8 @@ describe("the seat of a service", () => {
 
   it("is taken again by its holder after a long outage, and after a fence", function* (service) {
     const { database } = service
-    const holder = yield* service.holder(); yield* holder.put("a")
+    const holder = yield* service.holder()
+    yield* holder.put("a")
     database.fallSilent()
     yield* holder.waits
     database.answerAgain()
@@ -73,7 +75,10 @@ describe("the cache of a standby", () => {
     onTestFinished(() => rmSync(directory, { recursive: true }))
     mkdirSync(join(directory, "database-cache/log"), { recursive: true })
     writeFileSync(join(directory, "database-cache/log/data.mdb"), "plaintext")
-    return { cache: Cache.of(directory, { last }), files: () => globSync("**/*.mdb", { cwd: directory }) }
+    return {
+      cache: Cache.of(directory, { last }),
+      files: () => globSync("**/*.mdb", { cwd: directory })
+    }
   }
 
   it("is deleted, under every name", function* (service) {
@@ -129,8 +134,12 @@ describe("no loss is reported", () => {
   it("if the database loses only the lead of a new holder", function* (service) {
     yield* (yield* service.holder()).stop
     const restores = [service.backup()]
-    service.wrapLog = (log) => ({ ...log, records: Effect.tap(log.records, () =>
-      Effect.sync(() => service.database.read("log").commits === 0 && restores.pop()?.())) })
+    service.wrapLog = (log) => ({
+      ...log,
+      records: Effect.tap(log.records, () =>
+        Effect.sync(() => service.database.read("log").commits === 0 && restores.pop()?.())
+      )
+    })
     expect((yield* service.holder(intact)).turnCount).toBe(2)
   })
 })
@@ -214,7 +223,11 @@ describe("a loss is not recorded", () => {
   it("if the database confirms no commit, and the instance says so", function* (service) {
     service.wrapSeat = (store) => ({
       ...store,
-      record: (change) => Effect.andThen(Effect.sync(() => service.loseStandby()), store.record(change))
+      record: (change) =>
+        Effect.andThen(
+          Effect.sync(() => service.loseStandby()),
+          store.record(change)
+        )
     })
     const holder = yield* service.holder()
     const restore = service.backup()
@@ -295,7 +308,9 @@ describe.each(Object.entries(harms))("a holder whose cache is %s", (kind, harm) 
     const { lead } = service.head
     harm(holder)
     yield* service.standby({ freeBytes: 1.2 * gibibyte })
-    expect(yield* (yield* service.start({ kekValue: 8 })).ends).toMatchObject({ reason: "wrongKek" })
+    expect(yield* (yield* service.start({ kekValue: 8 })).ends).toMatchObject({
+      reason: "wrongKek"
+    })
     yield* pass(15)
     expect(yield* holder.get("a")).toBe("1")
     expect(service.head.lead).toEqual(lead)

@@ -20,12 +20,17 @@ function faultsOf(service: Service, instances) {
     function* (place: number) {
       const instance = instances[place]
       begin(instance)
-      yield* Effect.forkChild(Effect.map(aWhile, () => instances.includes(instance) && end(instance)))
+      yield* Effect.forkChild(
+        Effect.map(aWhile, () => instances.includes(instance) && end(instance))
+      )
     }
   return {
     stop: replace("stop"),
     kill: replace("kill"),
-    pause: forAWhile(({ awake }) => awake.closeUnsafe(), ({ awake }) => awake.openUnsafe()),
+    pause: forAWhile(
+      ({ awake }) => awake.closeUnsafe(),
+      ({ awake }) => awake.openUnsafe()
+    ),
     replica: forAWhile(
       (instance) => Object.assign(instance, { replica: service.replica() }),
       (instance) => Object.assign(instance, { replica: undefined })
@@ -52,7 +57,11 @@ function faultsOf(service: Service, instances) {
 
 function* story(service: Service, hasRollback: boolean) {
   const { below } = service.sim.numbers
-  const instances = [yield* service.holder(), yield* service.start(intact), yield* service.start(intact)]
+  const instances = [
+    yield* service.holder(),
+    yield* service.start(intact),
+    yield* service.start(intact)
+  ]
   const everyInstance = new Set(instances)
   const holders = () => instances.filter(({ node }) => node !== undefined)
   const errors = () => [...everyInstance].flatMap(({ error }) => error ?? [])
@@ -61,7 +70,9 @@ function* story(service: Service, hasRollback: boolean) {
   const write = Effect.suspend(() => {
     const key = `k${keyCount++}`
     const holder = holders().find(({ awake }) => awake.isOpen())
-    return Effect.ignore(holder?.put(key).pipe(Effect.map(() => acknowledged.push(key))) ?? Effect.void)
+    return Effect.ignore(
+      holder?.put(key).pipe(Effect.map(() => acknowledged.push(key))) ?? Effect.void
+    )
   })
   yield* Effect.forkChild(Effect.forever(Effect.delay(Effect.forkChild(write), 1_500)))
 
@@ -75,7 +86,8 @@ function* story(service: Service, hasRollback: boolean) {
     yield* Effect.sleep(below(6_000))
   }
   service.lateOnceIn = 0
-  for (const instance of instances) yield* Object.assign(instance, { replica: undefined }).awake.open
+  for (const instance of instances)
+    yield* Object.assign(instance, { replica: undefined }).awake.open
   yield* Effect.sleep(4 * Seat.lifetimeMillis)
 
   const unexpected = errors().filter(({ _tag }) => !hasRollback || _tag !== "WritesLost")
@@ -88,13 +100,15 @@ function* story(service: Service, hasRollback: boolean) {
   yield* Effect.sleep(1.5 * Seat.lifetimeMillis)
   expect([holders().length, service.head.lead], "one instance holds the log").toEqual([1, lead])
   yield* holders()[0].put("last")
-  for (const key of hasRollback ? [] : [...acknowledged]) expect(yield* holders()[0].get(key)).toBe("1")
+  for (const key of hasRollback ? [] : [...acknowledged])
+    expect(yield* holders()[0].get(key)).toBe("1")
 }
 
 const seeds = (count: number) => Array.from({ length: count }, (_, at) => at + 1)
 
-it.each(seeds(seedCount({ few: 4, all: 24 })))("three instances outlast the faults of seed %i", (seed) =>
-  simulate(seed, (service) => story(service, seed % 2 === 0))
+it.each(seeds(seedCount({ few: 4, all: 24 })))(
+  "three instances outlast the faults of seed %i",
+  (seed) => simulate(seed, (service) => story(service, seed % 2 === 0))
 )
 
 const bugs = {
