@@ -95,13 +95,15 @@ const endTurn = Effect.fnUntraced(function* <E extends Error>(
 ): Effect.fn.Return<void, E | WritesLost> {
   const errors = causesOf(Cause.squash(cause))
   const loss = yield* lossAmong(errors, instance.witness)
-  if (loss === undefined && errors.some(isPassing)) {
-    // The seat is left to lapse. That slows a fight with a program that knows no seats.
-    return yield* urgently(TelemetryLive.log({ _tag: "SeatLost", reason: errors[0]!.message }))
+  const leave = turn.leave(Standby.noticeOf(instance))
+  if (loss !== undefined) {
+    const record = yield* recordLoss(instance, turn, loss)
+    if (record === "superseded") yield* leave
+    return yield* new WritesLost({ cause: loss, record })
   }
-  const record = loss && (yield* recordLoss(instance, turn, loss))
-  if (record !== "stored" && record !== "unconfirmed") yield* turn.leave(Standby.noticeOf(instance))
-  return yield* loss && record ? new WritesLost({ cause: loss, record }) : Effect.failCause(cause)
+  if (!errors.some(isPassing)) return yield* Effect.andThen(leave, Effect.failCause(cause))
+  // The seat is left to lapse. That slows a fight with a program that knows no seats.
+  yield* urgently(TelemetryLive.log({ _tag: "SeatLost", reason: errors[0]!.message }))
 })
 
 /**
