@@ -205,8 +205,10 @@ export class Raft {
   /**
    * Reports that the Ready has been persisted, sent and applied. The member's own votes and acknowledgements
    * are counted here. A sole voter therefore wins its election and commits its entries in this call.
+   *
+   * If only the first `appliedCount` committed entries were applied, the next Ready has the others again.
    */
-  advance(ready: Ready): void {
+  advance(ready: Ready, appliedCount: number = ready.committedEntries.length): void {
     const { outstanding, state } = this
     invariant(outstanding?.ready === ready, "advance is called with the latest Ready")
     this.outstanding = undefined
@@ -214,7 +216,7 @@ export class Raft {
     const lastEntry = ready.entries.at(-1)
     if (lastEntry !== undefined) state.log.persistedThrough(lastEntry)
     if (ready.snapshot !== undefined) snapshotInstalled(state, ready.snapshot.index)
-    entriesApplied(state, ready.committedEntries)
+    entriesApplied(state, ready.committedEntries.slice(0, appliedCount))
     const messages = this.deferredSnapshots
     this.deferredSnapshots = []
     for (const message of messages) step(state, message)

@@ -31,6 +31,7 @@ import { Keystore } from "../../services/encryption/Keystore.ts"
 import { Applier } from "../../services/engine/Applier.ts"
 import { LogCompaction } from "../../services/engine/LogCompaction.ts"
 import { DamageMark } from "../../services/integrity/DamageMark.ts"
+import { NodeConfig } from "../../services/node/NodeConfig.ts"
 import { Transport } from "../../services/peer/Transport.ts"
 import { type LogWrite, RaftLogStore } from "../../services/storage/RaftLogStore.ts"
 import { StateStore } from "../../services/storage/StateStore.ts"
@@ -65,6 +66,7 @@ export interface Machinery {
  */
 export const makeRound = Effect.fnUntraced(function* (machinery: Machinery) {
   const { driver, inHand, inbox, moments, raft, replay } = machinery
+  const applier = yield* Applier
   const opening = yield* Boot
   const compaction = yield* LogCompaction
   const store = yield* RaftLogStore
@@ -113,12 +115,14 @@ export const makeRound = Effect.fnUntraced(function* (machinery: Machinery) {
     // because the leader counts itself towards the quorum only after that write (Raft thesis §10.2.1).
     const early = mustSync && hardState.term === termBefore ? ready.messages.filter(isAppend) : []
     if (early.length > 0) transport.send(early)
+    const appliedBefore = applier.position.index
+    const appliedCount = () => applier.position.index - appliedBefore
     yield* mustSync ? together(write(logWrite), apply(durable)) : apply(durable)
     driver.persisted(ready)
     send(early.length > 0 ? ready.messages.filter((message) => !isAppend(message)) : ready.messages)
-    yield* apply(rest)
+    if (appliedCount() === durable.length) yield* apply(rest)
     yield* attempt(() => {
-      raft.advance(ready)
+      raft.advance(ready, appliedCount())
       driver.writer.judgeCandidacy()
       driver.finished()
       replay.progressed()
@@ -138,6 +142,8 @@ export const makeRound = Effect.fnUntraced(function* (machinery: Machinery) {
 })
 
 const isAppend = ({ _tag }: Message): boolean => _tag === "Append"
+
+const isMembership = ({ kind }: Entry): boolean => kind === "membership"
 
 const isRemoval = ({ data, kind }: Entry): boolean =>
   kind === "membership" &&
@@ -192,6 +198,10 @@ const makeWrite = Effect.fnUntraced(function* ({ driver, held }: Machinery) {
  * Applies committed entries in order, in batches that are called runs (SPEC §11). A run takes a few
  * milliseconds, and never stops halfway through an entry. The callers that proposed a run's entries are
  * answered before the next run starts.
+ *
+ * A few small entries can be seconds of work, during which no heartbeat is sent or answered. So after one
+ * tick, the remaining entries wait for the next round. Changes of the members never wait, so that a node
+ * does not act on half of its founding.
  */
 const makeApply = Effect.fnUntraced(function* (driver: Driver, turn: TimeSlice.TimeSlice) {
   const applier = yield* Applier
@@ -201,8 +211,10 @@ const makeApply = Effect.fnUntraced(function* (driver: Driver, turn: TimeSlice.T
   const log = yield* RaftLogStore
   const { room } = yield* StateStore
   const { counters } = yield* Telemetry
+  const { tickMillis } = yield* NodeConfig
 
   return Effect.fnUntraced(function* (entries: ReadonlyArray<Entry>) {
+    const endMillis = turn.nowMillis() + tickMillis
     let rest = entries
     let unwrappedFor: LogIndex | undefined
     while (rest.length > 0) {
@@ -220,7 +232,10 @@ const makeApply = Effect.fnUntraced(function* (driver: Driver, turn: TimeSlice.T
       rest = rest.slice(run.outcomes.length)
       yield* turn.pause
       if (run.missingFormat !== undefined) yield* log.raiseFormat(run.missingFormat)
-      if (run.missingKeys.length === 0) continue
+      if (run.missingKeys.length === 0) {
+        if (turn.nowMillis() >= endMillis && !entries.some(isMembership)) return
+        continue
+      }
       const { index, term } = rest[0]!
       if (index === unwrappedFor) {
         return yield* RequiredKey.missing(run.missingKeys[0]!.id, { groupId, index, term })

@@ -10,6 +10,7 @@ import * as EncryptionCommand from "../../../src/domain/encryption/Command.ts"
 import type { SessionId } from "../../../src/domain/Ids.ts"
 import * as Command from "../../../src/domain/kv/Command.ts"
 import * as Limits from "../../../src/domain/Limits.ts"
+import type { Entry } from "../../../src/domain/raft/Entry.ts"
 import { MemoryDisk } from "../../../src/layers/storage/MemoryDisk.ts"
 import { QuiescenceBarrier } from "../../../src/services/cutover/QuiescenceBarrier.ts"
 import { WrapFlag } from "../../../src/services/cutover/WrapFlag.ts"
@@ -17,6 +18,7 @@ import { RaftEngine } from "../../../src/services/engine/RaftEngine.ts"
 import { Sidecar } from "../../../src/services/engine/Sidecar.ts"
 import { Coordinator } from "../../../src/services/requests/Coordinator.ts"
 import { Telemetry } from "../../../src/services/telemetry/Telemetry.ts"
+import { inState } from "../../simulation/PlantedStores.ts"
 import { settled, start } from "../../support/Fibers.ts"
 import { elected, inTime, until } from "../../support/FrontedCluster.ts"
 import { Gate, gatedNode } from "../../support/GatedLog.ts"
@@ -153,6 +155,28 @@ describe("a round", () => {
     expect((yield* Effect.flip(engine.propose(proposal))).message).toContain("proposed alone")
     expect(yield* lastIndex).toBe(before)
   })
+
+  it.effect("that takes three election time-outs to apply does not cost the leader its term", () =>
+    Effect.gen(function* () {
+      let room: Effect.Effect<void> = Effect.void
+      const { stores } = inState(() => ({ room: Effect.suspend(() => room) }))
+      const { cluster, leader } = yield* elected({ stores })
+      // As with large answers, each entry is a run of its own, and waits for the state's disk.
+      room = Effect.sleep(200)
+      for (const applier of cluster.openNames.map((name) => cluster.applier(name))) {
+        const apply = applier.apply.bind(applier)
+        Object.assign(applier, {
+          apply: (entries: ReadonlyArray<Entry>) => apply(entries, () => true)
+        })
+      }
+      const { term } = cluster.engine(leader).status()
+      expect(yield* inTime(cluster.on(leader, putApart(16)))).toEqual(times(16, "applied"))
+      for (const name of cluster.openNames) {
+        expect(yield* inTime(cluster.on(name, get("key")))).toBe("<15>")
+      }
+      expect(cluster.engine(leader).status()).toMatchObject({ role: "Leader", term })
+    })
+  )
 })
 
 describe("in the middle of a round", () => {
