@@ -13,6 +13,7 @@ const expectLoss = Effect.fnUntraced(function* (instance: Instance) {
     /has lost acknowledged writes.*Stop every instance.*\(SharedLogRolledBack\)\n$/
   )
   expect(code).toBe(70)
+  return stderr
 })
 
 describe("a service on PostgreSQL", () => {
@@ -67,7 +68,7 @@ describe("a service on PostgreSQL", () => {
     const restore = yield* moment
     yield* succeed("kv", "put", "late", "2")
     yield* restore
-    yield* expectLoss(first)
+    expect(yield* expectLoss(first)).toContain("recorded in the database. Stop every instance")
     second.kill("SIGCONT")
     yield* expectLoss(second)
     yield* expectLoss(yield* start(1, [...kek, "--require-intact-log"]))
@@ -77,7 +78,7 @@ describe("a service on PostgreSQL", () => {
     const accepting = yield* holder(1, kek)
     yield* accepting.said(/This start accepts the loss/)
     for (const key of ["x", "y", "z"]) yield* succeed("kv", "put", key, "3")
-    yield* expectLoss(yield* start(0, cached))
+    expect(yield* expectLoss(yield* start(0, cached))).toContain("If you have already accepted")
     yield* Process.stop(accepting, "SIGTERM")
 
     cpSync(path("a/database-cache"), path("copy"), { recursive: true })

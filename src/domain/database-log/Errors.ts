@@ -75,7 +75,7 @@ export class SharedLogRolledBack extends ReadableError.WithSchema<SharedLogRolle
   }
 ) {
   override get message() {
-    return `the database has lost committed data of the log ${this.log}: entry ${this.seen.index} of term ${this.seen.term}, or data written with that entry, is missing. The last entry is now ${this.last.index} of term ${this.last.term}. Writes are refused, because new entries would conflict with the lost ones. Restore the complete database, or accept the loss and remove this node's local state`
+    return `the database has lost committed data of the log ${this.log}: entry ${this.seen.index} of term ${this.seen.term}, or data written with that entry, is missing. The last entry is now ${this.last.index} of term ${this.last.term}. Writes are refused, because new entries would conflict with the lost ones. Restore the complete database, or accept the loss and set aside this node's local state, which may be the only copy of that data`
   }
 }
 

@@ -121,7 +121,7 @@ const requireEntries = Effect.fnUntraced(function* (
   instance.accepted ??= missing
   if (accepted !== undefined || instance.lost === undefined) return
   yield* Effect.logWarning(
-    `the database has lost acknowledged writes of the log ${witness.log.name}, up to entry ${instance.lost.index} at least. This start accepts the loss; --require-intact-log would refuse it`
+    `the database has lost acknowledged writes of the log ${witness.log.name}, up to entry ${instance.lost.index} at least. This start accepts the loss if it opens the log; --require-intact-log would refuse it`
   )
 })
 
