@@ -21,6 +21,7 @@ const titles = {
   "txn-get": "transaction with a get",
   contended: "modify, one key, a client for each caller",
   limiter: "rate limiter",
+  lease: "lease: grant, put, revoke",
   "some-ttl": "put, one in twenty with a ttl",
   ttl: "put with a ttl"
 }

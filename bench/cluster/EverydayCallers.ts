@@ -20,8 +20,8 @@ registerHooks({
     next(name, /^@?effect\b/.test(name) ? { ...context, parentURL: import.meta.url } : context)
 })
 const library: typeof Library = await import(pathToFileURL(path).href)
-const { Kv, KvCompare, KvOperation, KvStore, KvValues, SealogClient, SealogRateLimiterStore } =
-  library
+const { Kv, KvCompare, KvOperation, KvStore, KvValues } = library
+const { LeaseId, Leases, SealogClient, SealogRateLimiterStore } = library
 
 const { keyCount, valueBytes } = Callers
 const numbers = seededNumbers(1)
@@ -44,6 +44,7 @@ const connect = Effect.gen(function* () {
   )
   const context = yield* Layer.build(layer)
   const store = Context.get(context, KvStore)
+  const leases = Context.get(context, Leases)
   const withStore = Effect.provideService(KvStore, store)
   const view = yield* withStore(
     KvValues.make({
@@ -68,6 +69,12 @@ const connect = Effect.gen(function* () {
     contended: () => increment("one"),
     limiter: (caller) =>
       Context.get(context, RateLimiterStore).fixedWindow({ key: ownKey(caller), ...window }),
+    lease: Effect.fnUntraced(function* (caller) {
+      const leaseId = yield* LeaseId.random
+      yield* leases.grant({ leaseId, ttlMillis: 60_000 })
+      yield* store.put(Buffer.from(`held/${caller}`), value, { lease: leaseId })
+      yield* leases.revoke(leaseId)
+    }),
     "txn-get": () => {
       const key = anyKey()
       return store.txn({

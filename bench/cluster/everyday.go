@@ -59,6 +59,20 @@ func modify(client *clientv3.Client, key string, value string) error {
 	}
 }
 
+// putUnderLease grants a lease, puts a key under it, and revokes it.
+func putUnderLease(client *clientv3.Client, key string, value string) error {
+	ctx := context.Background()
+	lease, err := client.Grant(ctx, 60)
+	if err != nil {
+		return err
+	}
+	if _, err = client.Put(ctx, key, value, clientv3.WithLease(lease.ID)); err != nil {
+		return err
+	}
+	_, err = client.Revoke(ctx, lease.ID)
+	return err
+}
+
 // everyday makes the calls of EverydayCallers.ts.
 func everyday(clients []*clientv3.Client, asked question) measured {
 	ctx := context.Background()
@@ -93,6 +107,8 @@ func everyday(clients []*clientv3.Client, asked question) measured {
 				return failure
 			}
 			_, err = client.Put(ctx, "ttl/"+key, value, clientv3.WithLease(lease.ID))
+		case "lease":
+			err = putUnderLease(client, fmt.Sprint("held/", caller), value)
 		case "txn-get":
 			_, err = client.Txn(ctx).If(clientv3.Compare(clientv3.ModRevision(key), ">", 0)).
 				Then(clientv3.OpPut(key, value)).Else(clientv3.OpGet(key)).Commit()
