@@ -42,7 +42,11 @@ export interface Result {
 }
 
 /** The errors of `grantAccess`. If the outcome is unknown, revoke the name before you grant it again. */
-export type Failure = Effect.Error<ReturnType<typeof fromProgram>>
+export type Failure =
+  | ClientNameInvalid
+  | GrantInvalid
+  | NoClientAddress
+  | Effect.Error<Client["members"] | ReturnType<Client["addAccess"]>>
 
 /** The result of `revokeAccess`. */
 export interface Revoked {
