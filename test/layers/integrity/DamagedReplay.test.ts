@@ -1,11 +1,14 @@
 /** SPEC §26: whichever row is damaged, a replay ends as on the sound state, or reports the damage. */
+import crypto from "node:crypto"
 import { mkdirSync, readFileSync, writeFileSync } from "node:fs"
+import { syncBuiltinESMExports } from "node:module"
 import { dirname, join } from "node:path"
 import { isDeepStrictEqual } from "node:util"
 import { expect, it } from "@effect/vitest"
 import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
 import { open } from "lmdb"
+import { beforeEach, vi } from "vitest"
 import type { CheckRow } from "../../../src/domain/apply/RewriteSteps.ts"
 import * as RowCheck from "../../../src/domain/integrity/RowCheck.ts"
 import { isDamageIn } from "../../../src/domain/integrity/StateDamage.ts"
@@ -25,6 +28,19 @@ import { applierOn, fill, keys, tailOf, type Variant, withStore } from "./Laggin
 const seed = Number(process.env.DAMAGE_SEED ?? 1)
 const fileIn = (directory: string) => join(directory, "state/0/data.mdb")
 const hex = (bytes: Uint8Array) => Buffer.from(bytes).toString("hex")
+
+// An encrypted file draws its salt and its row ids, so the seed must decide them too.
+let fileNumbers = seededNumbers(seed)
+beforeEach(() => {
+  fileNumbers = seededNumbers(seed)
+  const draw = (size: number) => Buffer.alloc(size).map(() => fileNumbers.below(256))
+  const spy = vi.spyOn(crypto, "randomBytes").mockImplementation(draw)
+  syncBuiltinESMExports()
+  return () => {
+    spy.mockRestore()
+    syncBuiltinESMExports()
+  }
+})
 
 interface StoredRow {
   readonly table: StoredTable
@@ -69,6 +85,7 @@ const replay = Effect.fnUntraced(function* (
   const directory = yield* temporaryDirectory
   mkdirSync(dirname(fileIn(directory)), { recursive: true })
   writeFileSync(fileIn(directory), file)
+  fileNumbers = seededNumbers(seed + 1_000)
   const outcomes: Array<unknown> = []
   let isMarked = false
   const checkRow: CheckRow = (...row) => {
