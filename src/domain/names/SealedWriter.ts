@@ -42,6 +42,8 @@ export interface Options {
 /** Prepares the writes to one sealed state file. Mutable. */
 export class SealedWriter {
   readonly reader: SealedReader
+  /** For each table of ids that the write in progress changes: the ids it adds, minus those it removes. */
+  readonly growth = new Map<StoredRows.StoredTable, number>()
   private readonly stored: StoredRows.StoredReader
   private readonly ids: RandomIds
   private readonly nodes: NameTree.WritableNodes
@@ -65,10 +67,14 @@ export class SealedWriter {
       nodeBytesMax,
       get: reader.nodes.get,
       put: (id, node) => void pending.set(id, node),
-      remove: (id) => void pending.set(id, undefined),
+      remove: (id) => {
+        pending.set(id, undefined)
+        this.grow("names", -1)
+      },
       add: (node) => {
         const id = this.ids.nodeId(pending)
         pending.set(id, node)
+        this.grow("names", 1)
         return id
       }
     }
@@ -86,6 +92,7 @@ export class SealedWriter {
   beginConversion(): void {
     this.reader.isConverting = true
     this.nodes.put(NameTree.rootId, NameTree.emptyRoot)
+    this.grow("names", 1)
   }
 
   /**
@@ -118,6 +125,7 @@ export class SealedWriter {
     if (hasNewKey) this.resealRecords(rows)
     this.addChanges(changes, rows)
     if (this.isSweeping) this.sweep()
+    if (reader.pending.size > 0) this.grow("names", 0)
     for (const [id, node] of reader.pending) rows.push(nodeRowOf(reader.keys, id, node))
     if (hasNewKey || this.endsSweep) {
       const keys = this.endsSweep ? reader.keys.withoutCarried() : reader.keys
@@ -138,6 +146,11 @@ export class SealedWriter {
     reader.isConverting = false
     if (this.endsSweep) reader.keys = reader.keys.withoutCarried()
     this.endsSweep = false
+    this.growth.clear()
+  }
+
+  private grow(table: StoredRows.StoredTable, count: number): void {
+    this.growth.set(table, (this.growth.get(table) ?? 0) + count)
   }
 
   private addChanges(changes: ReadonlyArray<RowChange>, rows: Array<StoredChange>): void {
@@ -159,6 +172,7 @@ export class SealedWriter {
       }
       const rowId = rowIdIn(data)
       rows.push({ table, key: rowId, value })
+      this.grow(table, value === undefined ? -1 : 0)
       if (value === undefined) nameChanges.push({ name, data: undefined })
       else {
         const created = createdOf(table, value)
@@ -174,6 +188,7 @@ export class SealedWriter {
       const data = leafDataOf(encodeId(id), createdOf(table, value!))
       this.reader.unwritten.add(id)
       rows.push({ table, key: rowIdIn(data), value })
+      this.grow(table, 1)
       nameChanges.push({ name, data })
     }
     NameTree.change(this.nodes, nameChanges.sort(byName))

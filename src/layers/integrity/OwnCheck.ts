@@ -73,7 +73,13 @@ const makeScans = Effect.gen(function* () {
   const { counters } = yield* Telemetry
   const nowMillis = yield* MonotonicClock.now
   const opening = yield* makeOpening
-  const { scanning, walkRisk } = yield* scanCondition
+  const { scanning, surplusRows, walkRisk } = yield* scanCondition
+  // A scan follows the name tree, so it cannot see the rows that a write has missed.
+  const markSurplus = (): void => {
+    if (surplusRows?.exist()) mark.set("scan")
+  }
+  surplusRows?.listen(markSurplus)
+  markSurplus()
   const turn = yield* Semaphore.make(1)
   /** While a caller waits, the running scan uses half of the thread, or all of it on an idle node. */
   let callerCount = 0
@@ -114,7 +120,11 @@ const makeScans = Effect.gen(function* () {
       store.writtenAnew()
     }
     const isThorough = callerCount > 0 || Mark.isConvicted(mark.current())
-    if (scan.findings.count === 0 && isThorough && !(yield* canBeCopied)) {
+    if (
+      scan.findings.count === 0 &&
+      isThorough &&
+      (!(yield* canBeCopied) || surplusRows?.exist())
+    ) {
       scan.findings.add(damagedMetadata)
       mark.set("scan")
     }

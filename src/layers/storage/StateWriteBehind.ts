@@ -18,7 +18,7 @@ import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Limits from "../../domain/Limits.ts"
 import type { StateFile } from "../../domain/names/StateFile.ts"
-import type { StoredChange } from "../../domain/names/StoredRows.ts"
+import type { StoredChange, StoredTable } from "../../domain/names/StoredRows.ts"
 import { Changes, readerOver } from "../../domain/state/Changes.ts"
 import { StateWriteFailure } from "../../domain/state/Errors.ts"
 import type { StateReader } from "../../domain/state/StateTransaction.ts"
@@ -30,6 +30,7 @@ import { type Databases, writeRows } from "./StateRowsLmdb.ts"
 export interface Target {
   readonly databases: Databases
   readonly file: StateFile
+  readonly rowCountOf: (table: StoredTable) => number | undefined
 }
 
 export interface Options {
@@ -42,6 +43,8 @@ export interface Options {
   readonly waitingBytesMax?: number | undefined
   /** Returns a failure if the disk is too full for a commit (SPEC §8). By default, space is not checked. */
   readonly shortage?: FreeSpace["Service"]["shortage"] | undefined
+  /** Called after a write that has set `hasSurplusRows`. */
+  readonly onSurplusRows: () => void
 }
 
 /**
@@ -65,10 +68,19 @@ const sealedAtOnce = 256
 export class WriteBehind {
   readonly durable: StateReader
   readonly reader: StateReader
+  /**
+   * True once a write has left more rows than it should (SPEC §26). A damaged id has then misled LMDB's
+   * search, and the row that it missed can return later with valid checksums.
+   */
+  hasSurplusRows = false
   /** The changes that LMDB is writing. LMDB reads their buffers directly until the write is durable. */
   private writing: Changes | undefined = undefined
   private writingRows: ReadonlyArray<StoredChange> = []
+  /** The most rows that these tables may have after the write in progress. */
+  private rowCountsMax: ReadonlyArray<readonly [StoredTable, number]> = []
   private waiting = new Changes()
+  private readonly rowCountOf: Target["rowCountOf"]
+  private readonly onSurplusRows: () => void
   private readonly databases: Databases
   private readonly file: StateFile
   private readonly waitingBytesMax: number
@@ -84,7 +96,10 @@ export class WriteBehind {
   /** Called after every LMDB transaction, whether it succeeded or failed. */
   private listeners: Array<() => void> = []
 
-  constructor({ databases, file }: Target, { broken, shortage, waitingBytesMax }: Options) {
+  constructor(target: Target, { broken, onSurplusRows, shortage, waitingBytesMax }: Options) {
+    const { databases, file } = target
+    this.rowCountOf = (table) => target.rowCountOf(table)
+    this.onSurplusRows = onSurplusRows
     this.databases = databases
     this.file = file
     this.broken = broken
@@ -196,6 +211,10 @@ export class WriteBehind {
     if (tooFull !== undefined) return this.fail(tooFull)
     try {
       this.writingRows = this.file.rowsFor(changes)
+      this.rowCountsMax = [...this.file.growth].map(([table, count]) => [
+        table,
+        (this.rowCountOf(table) ?? Number.POSITIVE_INFINITY) + count
+      ])
     } catch (cause) {
       return this.fail(cause)
     }
@@ -228,11 +247,23 @@ export class WriteBehind {
   }
 
   private onWritten(): void {
+    try {
+      this.verifyRowCounts()
+    } catch (cause) {
+      return this.fail(cause)
+    }
     this.file.written()
     this.writing = undefined
     this.writingRows = []
     this.scheduleWrite()
     this.notifyListeners()
+  }
+
+  /** A surplus does not fail the write, because the last copy of a state and a recovery must go on. */
+  private verifyRowCounts(): void {
+    if (this.rowCountsMax.every(([table, max]) => (this.rowCountOf(table) ?? 0) <= max)) return
+    this.hasSurplusRows = true
+    this.onSurplusRows()
   }
 
   /**

@@ -19,10 +19,16 @@ export class StateCondition extends Context.Service<
     readonly walkRisk: () => "proven" | "suspected" | undefined
     /** Runs a scan. A scan that ends clears `walkRisk`. */
     readonly scanning: <A, E, R>(scan: Effect.Effect<A, E, R>) => Effect.Effect<A, E, R>
+    /** The rows that a write has missed in the current file. Only a store on LMDB can have them. */
+    readonly surplusRows?: {
+      readonly exist: () => boolean
+      /** Sets the one listener, which is called whenever `exist` may have become true. */
+      readonly listen: (listener: () => void) => void
+    }
   }
 >()("sealog/StateCondition") {}
 
-type Scans = Pick<StateCondition["Service"], "scanning" | "walkRisk">
+type Scans = Pick<StateCondition["Service"], "scanning" | "surplusRows" | "walkRisk">
 
 /** A program's own store has no `StateCondition`. */
 export const scanCondition: Effect.Effect<Scans> = Effect.map(

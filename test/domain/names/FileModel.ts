@@ -104,6 +104,7 @@ export class FileModel {
 
   private stepWrite(): void {
     const { store } = this
+    const before = new FakeDisk(store.disk)
     check("a write succeeds", () => {
       store.step()
       return true
@@ -118,6 +119,13 @@ export class FileModel {
     this.durable = writing
     if (writing.isSealed) FileChecks.checkRows(store.rows, writing, this.seals)
     FileChecks.checkReopened(store.disk, writing)
+    if (!writing.isSealed) return
+    check("a write knows how many ids it adds", () =>
+      (["kv", "history", "leases", "names"] as const).every((table) => {
+        const idCount = durable.isSealed ? before.countOf(table) : 0
+        return store.disk.countOf(table) === idCount + (store.file.growth.get(table) ?? 0)
+      })
+    )
   }
 
   private get isSweeping(): boolean {

@@ -19,6 +19,7 @@ import type { Entry } from "../../../src/domain/raft/Entry.ts"
 import { RetryDoubts } from "../../../src/domain/session/RetryDoubts.ts"
 import { type StateReader, tables } from "../../../src/domain/state/StateTransaction.ts"
 import { Counters } from "../../../src/domain/telemetry/Counters.ts"
+import { scanCondition } from "../../../src/services/storage/StateCondition.ts"
 import { pagesInUse } from "../../damage-rounds/FileDamage.ts"
 import { groupId } from "../../domain/apply/Replica.ts"
 import { temporaryDirectory } from "../../support/ProcessSealog.ts"
@@ -103,6 +104,7 @@ const replay = Effect.fnUntraced(function* (
         outcomes.push(...run.outcomes)
       }
       yield* store.flush
+      if ((yield* scanCondition).surplusRows!.exist()) return undefined
       const scan = new StateScan({ groupId, keys, counters: new Counters() })
       scan.advance(store.reader, () => false)
       return { rows: rowsOf(store.reader), findingCount: scan.findings.count }
