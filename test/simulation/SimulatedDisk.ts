@@ -7,13 +7,8 @@ import * as Note from "../../src/domain/log/Note.ts"
 import * as SnapshotPointerRecord from "../../src/domain/log/SnapshotPointerRecord.ts"
 import type { Changes } from "../../src/domain/state/Changes.ts"
 import type { LogChanges } from "../../src/layers/storage/LogEnvironment.ts"
-import {
-  copyOf,
-  copyOfSealed,
-  MemoryDisk,
-  type MemoryState,
-  type Tables
-} from "../../src/layers/storage/MemoryDisk.ts"
+import { MemoryDisk, type MemoryState } from "../../src/layers/storage/MemoryDisk.ts"
+import { copyOf, copyOfSealed, type Tables } from "../../src/layers/storage/MemoryTables.ts"
 import type { KeyFile } from "../../src/layers/storage/NodeIdentityFile.ts"
 import { kekValue } from "../support/MemoryNode.ts"
 

@@ -8,7 +8,7 @@ import * as SessionRecord from "../../../src/domain/session/SessionRecord.ts"
 import { keyText } from "../../../src/domain/state/Changes.ts"
 import type { StateReader } from "../../../src/domain/state/StateTransaction.ts"
 import * as HistoryRecord from "../../../src/domain/watch/HistoryRecord.ts"
-import { SortedTable } from "../../../src/layers/storage/MemoryDisk.ts"
+import { SortedTable } from "../../../src/layers/storage/MemoryTables.ts"
 
 const groupId = 0 as GroupId
 const sealed = (keyId: number) => Buffer.concat([Buffer.of(1, 0, 0, 0, 0, keyId), Buffer.alloc(40)])

@@ -11,7 +11,7 @@ import {
 } from "../../../src/domain/names/StoredRows.ts"
 import { Changes, changesOf, keyText, readerOver } from "../../../src/domain/state/Changes.ts"
 import type { KeyRange, StateReader } from "../../../src/domain/state/StateTransaction.ts"
-import { SortedTable } from "../../../src/layers/storage/MemoryDisk.ts"
+import { SortedTable } from "../../../src/layers/storage/MemoryTables.ts"
 import { groupId } from "../../support/SealingRows.ts"
 import { seededNumbers } from "../../support/SeededNumbers.ts"
 

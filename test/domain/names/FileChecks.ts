@@ -10,7 +10,7 @@ import {
 } from "../../../src/domain/names/StoredRows.ts"
 import { changesOf, keyText } from "../../../src/domain/state/Changes.ts"
 import type { Row, StateReader, Table } from "../../../src/domain/state/StateTransaction.ts"
-import type { SortedTable } from "../../../src/layers/storage/MemoryDisk.ts"
+import type { SortedTable } from "../../../src/layers/storage/MemoryTables.ts"
 import { keysOf } from "../../support/SealingRows.ts"
 import type { SeededNumbers } from "../../support/SeededNumbers.ts"
 import { FakeDisk, FakeStore, fileOn } from "./FakeFile.ts"

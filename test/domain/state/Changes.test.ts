@@ -2,7 +2,7 @@ import { describe, expect, it } from "vitest"
 import { kibibyte } from "../../../src/domain/Limits.ts"
 import { Changes, keyText, LateChange, readerOver } from "../../../src/domain/state/Changes.ts"
 import type { KeyRange, Row, StateReader } from "../../../src/domain/state/StateTransaction.ts"
-import { SortedTable } from "../../../src/layers/storage/MemoryDisk.ts"
+import { SortedTable } from "../../../src/layers/storage/MemoryTables.ts"
 import { seededNumbers } from "../../support/SeededNumbers.ts"
 
 const keyOf = (value: number) => Buffer.of(value)

@@ -1,7 +1,8 @@
 /** Damages the stored rows of simulated disks, and remembers which damage is still there. */
 import type { StoredTable } from "../../../src/domain/names/StoredRows.ts"
 import { keyText } from "../../../src/domain/state/Changes.ts"
-import type { MemoryState, SortedTable } from "../../../src/layers/storage/MemoryDisk.ts"
+import type { MemoryState } from "../../../src/layers/storage/MemoryDisk.ts"
+import type { SortedTable } from "../../../src/layers/storage/MemoryTables.ts"
 import type { World } from "../World.ts"
 
 export const flips = ["key", "header", "body", "treeNode", "record"] as const
