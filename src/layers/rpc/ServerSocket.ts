@@ -24,6 +24,7 @@ import type * as Endpoint from "../../domain/Endpoint.ts"
 import { NodeStatus } from "../../services/node/NodeStatus.ts"
 import * as ServiceSpans from "../decorators/ServiceSpans.ts"
 import * as Periodic from "../runtime/Periodic.ts"
+import * as DecodeErrors from "../wire/DecodeErrors.ts"
 import * as AccessLog from "./AccessLog.ts"
 import * as Authorization from "./Authorization.ts"
 import * as ClientConnections from "./ClientConnections.ts"
@@ -57,7 +58,7 @@ const listening = (options: Listeners.Options) =>
         run: (handler) =>
           run((socket) =>
             Effect.catchCause(withRoom(withDirectPath(socket, handler)), ignoreDisconnect)
-          )
+          ).pipe(DecodeErrors.unlogged)
       }
     })
   )

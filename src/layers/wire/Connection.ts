@@ -29,6 +29,7 @@ import * as TraceParent from "../decorators/TraceParent.ts"
 import * as Dial from "../socket/Dial.ts"
 import * as IdleTimeout from "../socket/IdleTimeout.ts"
 import type { SocketWriter } from "../socket/Writer.ts"
+import * as DecodeErrors from "./DecodeErrors.ts"
 import { DirectClient } from "./DirectClient.ts"
 import { RpcPulse } from "./Liveness.ts"
 
@@ -121,8 +122,9 @@ export const open = Effect.fnUntraced(function* (
     ])
   )
   // `Layer.fresh` keeps two connections in one program from sharing the protocol layer.
-  const context = yield* Effect.mapError(Layer.build(Layer.fresh(protocol)), ({ message }) =>
-    unreachable(message)
+  const context = yield* Layer.build(Layer.fresh(protocol)).pipe(
+    DecodeErrors.unlogged,
+    Effect.mapError(({ message }) => unreachable(message))
   )
   const propagating = TraceParent.propagating(Context.get(context, RpcClient.Protocol))
   const plainRpc = yield* Effect.provideContext(
