@@ -2,7 +2,7 @@
  * `npm run -s campaign -- --minutes N`: runs the simulator, the nemesis, power losses, the fuzzer and planted
  * bugs in turn until the time is up. A random search gets a new seed in each turn.
  *
- * A turn that has started runs to its end, which takes a minute or two. A failed turn prints all its output,
+ * A turn that has started runs to its end, which can take some minutes. A failed turn prints all its output,
  * with the seed and the command that repeats it. The last line is `turns N, failed N`. The exit code is 0
  * only if no turn failed.
  */
@@ -24,7 +24,6 @@ type Turn = readonly [script: string, ...line: ReadonlyArray<string>]
 
 const workers = ["--workers", String(availableParallelism())]
 
-/** Each turn takes about a minute on two cores. */
 const turns: ReadonlyArray<() => Turn> = [
   () => ["simulate", "--seeds", "100", ...workers],
   () => ["sealing-bugs"],

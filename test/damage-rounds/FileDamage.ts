@@ -111,6 +111,18 @@ export function zero(path: string, what: string, ...places: ReadonlyArray<number
   writeFileSync(path, file)
 }
 
+/** Edits the first page of one kind, such as `leaf of kv`. */
+export function edit(path: string, what: string, change: (page: Buffer) => unknown): void {
+  const file = readFileSync(path)
+  const pageBytes = file.readUInt32LE(meta.pageBytes)
+  const start = pagesInUse(file, pageBytes).find((page) => page.what === what)!.number * pageBytes
+  change(file.subarray(start, start + pageBytes))
+  writeFileSync(path, file)
+}
+
+/** Moves a page's commit id into the future. LMDB then writes to that page in its read-only map. */
+export const postdate = (page: Buffer) => page.writeUInt8(0x80, 15)
+
 /** Flips a bit in the entry of `table` in the list of tables. No process may write to the file meanwhile. */
 export function inflictOnEntry(path: string, table: string, field: "name" | "root"): void {
   const file = readFileSync(path)

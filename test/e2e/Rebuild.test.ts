@@ -7,6 +7,7 @@ import * as Effect from "effect/Effect"
 import { open } from "lmdb"
 import { answered } from "../../scripts/processes/Asking.ts"
 import { lmdbPageBytes } from "../../src/domain/Limits.ts"
+import { edit, postdate } from "../damage-rounds/FileDamage.ts"
 import * as ProcessCluster from "../support/ProcessCluster.ts"
 import * as Process from "../support/ProcessSealog.ts"
 
@@ -107,6 +108,25 @@ describe("a node's damaged state file", () => {
         assert.match(yield* Effect.promise(() => scrape.text()), /^sealog_state_rebuilt\S* 1$/m)
         assert.include(Process.json(yield* Process.stop(third, "SIGTERM")), { ready: true })
       })
+  )
+
+  it.live("is rebuilt from a peer at the third start if its free list crashes every commit", () =>
+    Effect.gen(function* () {
+      const all = yield* ProcessCluster.places(3)
+      const [n1, ...others] = all as [Place, Place, Place]
+      const { nodes } = yield* ProcessCluster.founded(all, () => kek, launch)
+      yield* ProcessCluster.put(all, "a", "1")
+      assert.strictEqual(yield* ProcessCluster.get(n1, "a"), "1")
+      yield* Process.stop(nodes[0]!, "SIGTERM")
+      edit(fileOf(n1), "leaf of the free list", postdate)
+      yield* ProcessCluster.put(others, "a", "2")
+
+      const withoutCoreFile = { ...launch, wrapper: ["sh", "-c", 'ulimit -c 0; exec "$0" "$@"'] }
+      const start = ProcessCluster.startAt(n1, kek, withoutCoreFile)
+      for (let count = 0; count < 2; count++) assert.isNotNull((yield* (yield* start).end).signal)
+      yield* (yield* start).said(/malformed.*StateRebuilt.*Opened/s)
+      assert.strictEqual(yield* ProcessCluster.get(n1, "a"), "2")
+    })
   )
 
   it.live("is left untouched on a node without peers, which exits with advice", () =>

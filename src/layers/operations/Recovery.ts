@@ -49,6 +49,8 @@ import * as LocalSocket from "../socket/LocalSocket.ts"
 import * as Ballast from "../storage/Ballast.ts"
 import * as CrashProbe from "../storage/CrashProbe.ts"
 import * as DataDirectoryLock from "../storage/DataDirectoryLock.ts"
+import * as LmdbFile from "../storage/LmdbFile.ts"
+import * as LmdbHeader from "../storage/LmdbHeader.ts"
 import * as LogEnvironmentLmdb from "../storage/LogEnvironmentLmdb.ts"
 import * as NewDataDirectory from "../storage/NewDataDirectory.ts"
 import * as StateEnvironmentLmdb from "../storage/StateEnvironmentLmdb.ts"
@@ -160,7 +162,7 @@ const restoreAll = Effect.fnUntraced(function* (
   copy: string
 ) {
   const { generation } = (yield* readLog(copy)).pointer
-  yield* requireWalkable(copy, `state/${generation}`)
+  yield* prepareFile(copy, `state/${generation}`)
   const survivor = yield* Effect.provide(takenForCommitted, Node.storesOffline({ directory: copy }))
   const { nodeName } = survivor
   const doubts = new RetryDoubts({ hasLostRows: false })
@@ -281,7 +283,7 @@ const replayIn = Effect.fnUntraced(function* (directory: string, doubts?: RetryD
 })
 
 const readLog = Effect.fnUntraced(function* (directory: string) {
-  yield* requireWalkable(directory, "log")
+  yield* prepareFile(directory, "log")
   const log = LogEnvironmentLmdb.layer({ groupId: Node.groupId, mapSizeBytes: Node.mapSizeBytes })
   const pointer = RaftLogStore.useSync(({ snapshotPointer }) => snapshotPointer())
   return yield* Effect.provide(
@@ -290,9 +292,15 @@ const readLog = Effect.fnUntraced(function* (directory: string) {
   )
 })
 
-/** Walks a file in a child process first, because a zeroed page or a cut file can end in a signal. */
-const requireWalkable = Effect.fnUntraced(function* (copy: string, folder: string) {
-  const finding = yield* CrashProbe.walk(resolve(copy, folder))
+/** Drops a copied file's free list, and fails if the rest of the file could end this process in a signal. */
+const prepareFile = Effect.fnUntraced(function* (copy: string, folder: string) {
+  const path = resolve(copy, folder)
+  // The opening reports a file that is missing or cannot be written.
+  Result.try(() => LmdbHeader.forgetFreePages(LmdbFile.dataFileOf(path)))
+  const finding = yield* CrashProbe.walk(path)
+  // A salvage copies the rows of such a state, but it would lose a log that is refused here.
+  if (finding === "malformed" && folder !== "log")
+    return yield* new StateDamaged({ detail: `a page of ${folder}/data.mdb is malformed` })
   if (!CrashProbe.isSignal(finding)) return
   return yield* new StateDamaged({ detail: `reading ${folder}/data.mdb ends in ${finding}` })
 })

@@ -3,8 +3,8 @@
  * file can end in a signal, which no code can catch.
  *
  * A note counts the starts that did not end in an orderly stop. After two of them, a child process walks the
- * file. It walks a file that ends before its last page at once. Only a crash or a missing row counts as
- * damage. A kill, a time-out or any other failure does not.
+ * file. It walks a file that ends before its last page at once. Only a crash, a missing row or a malformed
+ * page counts as damage. A kill, a time-out or any other failure does not.
  * Proof: `test/layers/storage/CrashProbe.test.ts`, `test/layers/storage/CrashProbeDecision.test.ts`,
  * `test/e2e/Rebuild.test.ts`.
  */
@@ -21,6 +21,7 @@ import { LocalStore } from "../../services/storage/LocalStore.ts"
 import * as LmdbChild from "./LmdbChild.ts"
 import * as LmdbFile from "./LmdbFile.ts"
 import * as LmdbHeader from "./LmdbHeader.ts"
+import * as PageCheck from "./PageCheck.ts"
 import * as Underway from "./Underway.ts"
 
 const uncleanCountMax = 2
@@ -35,7 +36,7 @@ const trialMillis = 10_000
  * writer. The program copies each value, because a damaged length crashes only a reader of the bytes. It
  * closes each cursor, because an open cursor keeps a failed transaction, which would hide the later tables.
  */
-const program = `
+const program = `${PageCheck.program}
 const say = (word) => fs.writeSync(1, word)
 const attempt = (work) => { try { work() } catch { root.resetReadTxn() } }
 const each = (range, visit) => {
@@ -57,25 +58,29 @@ for (const key of [...root.getKeys({ limit: 64 })]) attempt(() => {
   each(table.getRange({ limit: entryCount, reverse: true }), () => {})
 })
 root.transactionSync(() => {
+  if (hasMalformedPage()) say(" malformed")
   root.put(Buffer.from("probe"), Buffer.alloc(1 << 24))
   for (const [table, keys] of lastKeys) for (const key of keys) table.put(key, key)
   return ABORT
 })
 `
 
-/** The signal of a crash, `incomplete` if rows are lost, or `unknown` if the walk proved nothing. */
-export type Finding = `SIG${string}` | "incomplete" | "unknown"
+/**
+ * The signal of a crash, `incomplete` if rows are lost, `malformed` if a page could crash a writer, or
+ * `unknown` if the walk proved nothing.
+ */
+export type Finding = `SIG${string}` | "incomplete" | "malformed" | "unknown"
 
 export const isDamage = (finding: Finding | undefined): finding is Exclude<Finding, "unknown"> =>
   finding !== undefined && finding !== "unknown"
 
 export const isSignal = (finding: Finding | undefined): finding is `SIG${string}` =>
-  isDamage(finding) && finding !== "incomplete"
+  finding?.startsWith("SIG") === true
 
 export function describe(finding: Finding, isShort: boolean): string {
-  const what = isSignal(finding)
-    ? `reading it ends in ${finding}`
-    : "some of its rows cannot be read"
+  const flaw =
+    finding === "malformed" ? "one of its pages is malformed" : "some of its rows cannot be read"
+  const what = isSignal(finding) ? `reading it ends in ${finding}` : flaw
   return isShort ? `it is cut short, and ${what}` : what
 }
 
@@ -102,8 +107,8 @@ const walkNow = (path: string): Effect.Effect<Finding | undefined> =>
         clearTimeout(timer)
         const hasCrashed = output.startsWith("walking") && LmdbChild.isCrash(signal)
         const otherwise = code === 0 ? undefined : "unknown"
-        const finding = output.includes("incomplete") ? "incomplete" : otherwise
-        resume(Effect.succeed(hasCrashed ? (signal as Finding) : finding))
+        const said = (["incomplete", "malformed"] as const).find((word) => output.includes(word))
+        resume(Effect.succeed(hasCrashed ? (signal as Finding) : (said ?? otherwise)))
       })
     } catch {
       resume(Effect.succeed("unknown"))

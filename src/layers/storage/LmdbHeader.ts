@@ -14,6 +14,8 @@ const headerBytes = 160
 const magicAt = 24
 const magic = 0xbeefc0de
 const pageBytesAt = 48
+/** The free list's depth and counts, which its root follows. */
+const freeList = { depthAt: 54, rootAt: 88 }
 const lastPageAt = 144
 const transactionAt = 152
 
@@ -33,9 +35,7 @@ export function check(path: string, environment: "log" | "state"): void {
 export const soundOnesIn = (path: string): ReadonlyArray<Buffer> =>
   (existsSync(path) ? [0, Limits.lmdbPageBytes] : [])
     .flatMap((position) => withFile(path, "r", (file) => headerAt(file, position)) ?? [])
-    .filter(
-      (header) => hasMagic(header) && header.readUInt32LE(pageBytesAt) === Limits.lmdbPageBytes
-    )
+    .filter(isSound)
     .toSorted((a, b) => Number(idOf(b) - idOf(a)))
 
 /** Returns the size that the file has if it reaches to the last page of this header's commit. */
@@ -59,6 +59,20 @@ export function isShort(path: string): boolean {
 export const impose = (path: string, header: Buffer): void =>
   withFile(path, "r+", (descriptor) => {
     for (const at of [0, Limits.lmdbPageBytes]) writeSync(descriptor, header, 0, headerBytes, at)
+  })
+
+/**
+ * Empties the list of free pages, which holds no data, so that damage to it cannot harm a write. The file
+ * never uses those pages again, so use this only on a copy.
+ */
+export const forgetFreePages = (path: string): void =>
+  withFile(path, "r+", (descriptor) => {
+    for (const at of [0, Limits.lmdbPageBytes]) {
+      const header = headerAt(descriptor, at)
+      if (header === undefined || !isSound(header)) continue
+      header.fill(0, freeList.depthAt, freeList.rootAt).writeBigInt64LE(-1n, freeList.rootAt)
+      writeSync(descriptor, header, 0, headerBytes, at)
+    }
   })
 
 function withFile<A>(path: string, flags: string, use: (descriptor: number) => A): A {
@@ -101,7 +115,9 @@ const areConsecutive = (first: bigint, second: bigint): boolean =>
 
 const idOf = (header: Buffer): bigint => header.readBigUInt64LE(transactionAt)
 
-const hasMagic = (header: Buffer): boolean => header.readUInt32LE(magicAt) === magic
+const isSound = (header: Buffer): boolean =>
+  header.readUInt32LE(magicAt) === magic &&
+  header.readUInt32LE(pageBytesAt) === Limits.lmdbPageBytes
 
 const isPageSize = (bytes: number): boolean =>
   (bytes & (bytes - 1)) === 0 && bytes >= pageBytesMin && bytes <= pageBytesMax

@@ -9,7 +9,7 @@ import * as NodeProcess from "../../../scripts/processes/NodeProcess.ts"
 import * as ReplicatedState from "../../../src/domain/apply/ReplicatedState.ts"
 import * as Node from "../../../src/layers/node/Node.ts"
 import { StateStore } from "../../../src/services/storage/StateStore.ts"
-import { pagesInUse, zero } from "../../damage-rounds/FileDamage.ts"
+import { edit, pagesInUse, postdate, zero } from "../../damage-rounds/FileDamage.ts"
 import {
   fileOf,
   keyCount,
@@ -155,6 +155,34 @@ it.live.each([
     zero(state, what, 0)
     expect(yield* recover(directory)).toMatchObject(whole)
   })
+)
+
+it.live.each([
+  { damage: "crash a commit", change: postdate, flags: [], result: { code: 0, keyCount } },
+  { damage: "are zeroed", change: (page) => page.fill(0), flags: ["--skip-damaged"], result: whole }
+])(
+  "`recover` rescues every write although LMDB's free lists of the log and the state $damage",
+  ({ change, flags, result }) =>
+    Effect.gen(function* () {
+      const { directory, log, state } = yield* setUp(true, true)
+      for (const file of [log, state]) edit(file, "leaf of the free list", change)
+      expect(yield* recover(directory, flags)).toMatchObject(result)
+    })
+)
+
+it.live(
+  "a malformed LMDB page costs no key, and only one in the state needs `--skip-damaged`",
+  () =>
+    Effect.gen(function* () {
+      const { directory, log, state } = yield* setUp(true, true)
+      const changeNumber = (page: Buffer) => page.writeUInt8(1, 3)
+      edit(log, "leaf of local", changeNumber)
+      edit(state, "leaf of kv", changeNumber)
+      expect((yield* recover(directory, [])).message).toMatch(
+        /state.*malformed.*pass --skip-damaged/
+      )
+      expect(yield* recover(directory)).toMatchObject(whole)
+    })
 )
 
 it.live(

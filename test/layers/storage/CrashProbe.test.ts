@@ -17,8 +17,9 @@ import { MemoryDisk } from "../../../src/layers/storage/MemoryDisk.ts"
 import { StateReads } from "../../../src/layers/storage/StateReadsLmdb.ts"
 import { readerOfTables } from "../../../src/layers/storage/StateRowsLmdb.ts"
 import type { LocalStore } from "../../../src/services/storage/LocalStore.ts"
-import { pagesInUse, zero } from "../../damage-rounds/FileDamage.ts"
+import { edit, pagesInUse, postdate, zero } from "../../damage-rounds/FileDamage.ts"
 import { temporaryDirectory } from "../../support/ProcessSealog.ts"
+import { seededNumbers } from "../../support/SeededNumbers.ts"
 
 const setUp = Effect.gen(function* () {
   const directory = yield* temporaryDirectory
@@ -86,6 +87,76 @@ describe("the crash probe, which checks an LMDB file in a child process", () => 
       bytes[Math.floor(bytes.indexOf("<150>") / lmdbPageBytes) * lmdbPageBytes + 9] = 1
       writeFileSync(file, bytes)
       expect(yield* CrashProbe.walk(path)).toMatch(/^SIG/)
+    })
+  )
+
+  it.live.each([
+    { field: "commit id", change: postdate },
+    { field: "number", change: (page) => page.writeUInt8(1, 3) },
+    { field: "kind", change: (page) => page.writeUInt8(0x42, 18) },
+    { field: "free space", change: (page) => page.writeUInt16LE(lmdbPageBytes - 24, 22) },
+    { field: "row count", change: (page) => page.writeUInt16LE(page.readUInt16LE(20) - 2, 20) },
+    { field: "row length", change: (page) => page.writeUInt8(1, 24 + page.readUInt16LE(24) + 2) }
+  ])("detects a wrong $field in a page of LMDB's free list", ({ change }) =>
+    Effect.gen(function* () {
+      const { file, path } = yield* setUp
+      edit(file, "leaf of the free list", change)
+      expect(yield* CrashProbe.walk(path)).toBe("malformed")
+    })
+  )
+
+  it.live("ends at a branch of LMDB's free list that leads back to itself", () =>
+    Effect.gen(function* () {
+      const { file, path } = yield* setUp
+      edit(file, "leaf of the free list", (page) => {
+        // A branch with one node of 8 bytes, which holds the page's own number.
+        const node = lmdbPageBytes - 8
+        page.copy(page, node, 0, 8)
+        page.set(Buffer.from(Uint16Array.of(1, 2, node - 24, node - 24).buffer), 18)
+      })
+      expect(yield* CrashProbe.walk(path)).toBe("malformed")
+    })
+  )
+
+  it.live.each(["leaf of kv", "overflow of kv"])(
+    "detects a commit id from the future at the beginning of a large table (%s)",
+    (what) =>
+      Effect.gen(function* () {
+        const { file, open, path } = yield* setUp
+        const { root, tables } = yield* open
+        root.transactionSync(() => {
+          for (let at = 0; at < 6000; at++)
+            tables.kv.put(Buffer.of(at >> 8, at), Buffer.alloc(at === 0 ? lmdbPageBytes : 1))
+        })
+        edit(file, what, postdate)
+        expect(yield* CrashProbe.walk(path)).toBe("malformed")
+      })
+  )
+
+  it.live("reports no damage while a file grows and shrinks by rows of many sizes", () =>
+    Effect.gen(function* () {
+      const { file, open, path } = yield* setUp
+      const { root, tables } = yield* open
+      const { below } = seededNumbers(1)
+      const kinds = new Set<string>()
+      for (const putPercent of [100, 50, 0, 50]) {
+        // A reader keeps the freed pages from being used again, so the free list grows.
+        const reader = root.useReadTransaction()
+        for (const count of [3000, ...Array(10).fill(200)]) {
+          root.transactionSync(() => {
+            for (let at = 0; at < count; at++) {
+              const id = below(2000)
+              const key = Buffer.from(`${id}`.padEnd(id % 500))
+              if (below(100) >= putPercent) tables.kv.remove(key)
+              else tables.kv.put(key, Buffer.alloc(below(2 ** below(16))))
+            }
+          })
+        }
+        reader.done()
+        for (const { what } of pagesInUse(readFileSync(file), lmdbPageBytes)) kinds.add(what)
+        expect(yield* CrashProbe.walk(path)).toBeUndefined()
+      }
+      for (const kind of ["branch", "overflow"]) expect(kinds).toContain(`${kind} of the free list`)
     })
   )
 
