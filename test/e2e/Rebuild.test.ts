@@ -124,8 +124,11 @@ describe("a node's damaged state file", () => {
       const withoutCoreFile = { ...launch, wrapper: ["sh", "-c", 'ulimit -c 0; exec "$0" "$@"'] }
       const start = ProcessCluster.startAt(n1, kek, withoutCoreFile)
       for (let count = 0; count < 2; count++) assert.isNotNull((yield* (yield* start).end).signal)
-      yield* (yield* start).said(/malformed.*StateRebuilt.*Opened/s)
+      const node = yield* start
+      yield* node.said(/StateRebuilt.*Opened/s)
       assert.strictEqual(yield* ProcessCluster.get(n1, "a"), "2")
+      assert.include(node.stderr(), "malformed")
+      assert.notInclude(node.stderr(), "replace this node")
     })
   )
 

@@ -13,6 +13,7 @@ import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"
 import type * as Scope from "effect/Scope"
 import * as Semaphore from "effect/Semaphore"
+import * as Explanation from "../../domain/Explanation.ts"
 import * as PeersNote from "../../domain/integrity/PeersNote.ts"
 import type { FileDamaged } from "../../domain/integrity/StateDamage.ts"
 import type { LogWriteFailure } from "../../domain/log/Errors.ts"
@@ -237,7 +238,9 @@ export const guard = Effect.fnUntraced(function* ({
     return yield* Effect.as(store(uncleanCount), { refusal: { environment, cause } })
   const endTrial = Effect.ignore(store(uncleanCountMax))
   yield* Effect.acquireRelease(store(uncleanCount), () => endTrial)
-  yield* Effect.logWarning(cause.message)
+  // A member with peers rebuilds its state, so nobody should follow the advice to replace it.
+  const needsAdvice = facts.isSole || environment === "log"
+  yield* Effect.logWarning(needsAdvice ? cause.message : Explanation.of(cause).finding)
   yield* Effect.forkScoped(Effect.delay(endTrial, trialMillis))
   return { walkRisk }
 })
