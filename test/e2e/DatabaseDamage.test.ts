@@ -1,7 +1,17 @@
 /** SPEC §26: each message about a service's damaged cache gives advice that works, and loses no key. */
-import { cpSync, globSync, readFileSync, rmSync, truncateSync, writeFileSync } from "node:fs"
+import {
+  cpSync,
+  existsSync,
+  globSync,
+  readFileSync,
+  rmSync,
+  truncateSync,
+  writeFileSync
+} from "node:fs"
 import { describe, expect } from "@effect/vitest"
 import * as Effect from "effect/Effect"
+import { lmdbPageBytes } from "../../src/domain/Limits.ts"
+import { edit, postdate } from "../damage-rounds/FileDamage.ts"
 import { fresh, it } from "../support/DatabaseService.ts"
 import * as Process from "../support/ProcessSealog.ts"
 
@@ -75,6 +85,33 @@ describe("the cache of a service on PostgreSQL", () => {
     expect((yield* (yield* start(0, cached)).end).stderr).toContain("you can delete this folder")
     rmSync(cache, { recursive: true })
     yield* expectRepaired()
+  })
+
+  it("is rebuilt at the next start if one of its pages crashes the holder", function* () {
+    const { cached, expectRepaired, file, holder, start } = yield* filled
+    edit(file, "leaf of the free list", postdate)
+    expect((yield* (yield* start(0, cached)).end).signal).not.toBeNull()
+    // This frees the seat, so the next start has only the probe to wait for.
+    yield* Process.stop(yield* holder(1, []), "SIGTERM")
+    yield* expectRepaired()
+  })
+
+  it("is kept after the holder was killed, if it is sound", function* () {
+    const { cached, file, holder } = yield* filled
+    yield* Process.stop(yield* holder(0, cached), "SIGKILL")
+    const { stderr } = yield* Process.stop(yield* holder(0, cached), "SIGTERM")
+    expect(stderr).not.toContain("damaged")
+    expect(existsSync(file)).toBe(true)
+  })
+
+  it("is refused with advice after one crash if even its position cannot be read", function* () {
+    const { cached, file, holder, start } = yield* filled
+    yield* Process.stop(yield* holder(0, cached), "SIGKILL")
+    truncateSync(file, 2 * lmdbPageBytes)
+    const run = Effect.flatMap(start(0, cached), ({ end }) => end)
+    expect((yield* run).signal).toBe("SIGBUS")
+    for (let count = 0; count < 2; count++)
+      Process.assertRefused(yield* run, /SIGBUS.*you can delete this folder/)
   })
 
   it("is never called empty by `recover`, which leads to the rescue and back into the database", function* () {

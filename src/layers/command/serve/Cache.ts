@@ -5,6 +5,7 @@
  * Proof: `test/e2e/DatabaseTroubles.test.ts`, `test/e2e/DatabaseService.test.ts`.
  */
 import * as Effect from "effect/Effect"
+import * as Fiber from "effect/Fiber"
 import * as Layer from "effect/Layer"
 import * as Result from "effect/Result"
 import type * as Scope from "effect/Scope"
@@ -13,6 +14,7 @@ import type { ClusterId } from "../../../domain/Ids.ts"
 import * as LocalRecord from "../../../domain/log/LocalRecord.ts"
 import type { Position } from "../../../domain/raft/Position.ts"
 import type { SharedLog } from "../../../services/database-log/SharedLog.ts"
+import { RaftLogStore } from "../../../services/storage/RaftLogStore.ts"
 import { StateStore } from "../../../services/storage/StateStore.ts"
 import type * as Standby from "../../database-log/Standby.ts"
 import * as Node from "../../node/Node.ts"
@@ -20,6 +22,7 @@ import * as DatabaseCache from "../../storage/DatabaseCache.ts"
 import * as DataDirectoryLock from "../../storage/DataDirectoryLock.ts"
 import * as FreeSpaceStatfs from "../../storage/FreeSpaceStatfs.ts"
 import { DatabaseRefused } from "../Failure.ts"
+import * as CacheProbe from "./CacheProbe.ts"
 import { hasData } from "./UnknownSettings.ts"
 
 export interface Cached {
@@ -28,14 +31,21 @@ export interface Cached {
   readonly last: Position
 }
 
+export interface Found {
+  /** Absent if the cache has applied no entry. */
+  readonly cached?: Cached
+  /** Set if the previous holder has died. The node may open the cache only after this fiber has ended. */
+  readonly probe?: Fiber.Fiber<void> | undefined
+}
+
 /** Returns the cache's folder, if the cache holds a state. */
 export function filledIn(directory: string | undefined): string | undefined {
   const path = directory && DatabaseCache.pathIn(directory)
   return hasData(path) ? path : undefined
 }
 
-/** Locks the directory until the scope closes. Returns `undefined` if its cache has applied no entry. */
-export const open: (directory: string) => Effect.Effect<Cached | undefined, Error, Scope.Scope> =
+/** Locks the directory until the scope closes. */
+export const open: (directory: string) => Effect.Effect<Found, Error, Scope.Scope> =
   Effect.fnUntraced(function* (directory) {
     yield* Layer.build(DataDirectoryLock.layer({ directory }))
     if (hasData(directory)) {
@@ -44,22 +54,31 @@ export const open: (directory: string) => Effect.Effect<Cached | undefined, Erro
     }
     yield* DatabaseCache.prepare(directory)
     const path = filledIn(directory)
-    if (path === undefined) return undefined
-    const head = yield* StateStore.use(({ durable }) =>
-      Effect.fromResult(ReplicatedState.loadHead(durable, Node.groupId))
-    ).pipe(
-      Effect.provide(Node.storesOffline({ directory: path })),
-      Effect.mapError(
-        ({ message }) =>
-          new DatabaseRefused({
-            message: `cannot read the cache ${path}: ${message}. Unless the database has lost writes, you can delete this folder`
-          })
-      )
+    if (path === undefined) return {}
+    return yield* Effect.mapError(
+      read(path),
+      ({ message }) =>
+        new DatabaseRefused({
+          message: `cannot read the cache ${path}: ${message}. Unless the database has lost writes, you can delete this folder`
+        })
     )
-    if (head === undefined || head.applied.index === 0) return undefined
-    const { index, term } = head.applied
-    return { path, clusterId: head.sidecar.clusterId, last: { term, index } }
   })
+
+const read = Effect.fnUntraced(function* (
+  path: string
+): Effect.fn.Return<Found, Error, Scope.Scope> {
+  const death = CacheProbe.deathIn(path)
+  if (death === "opening") yield* CacheProbe.requireReadable(path)
+  const { generation, head } = yield* Effect.gen(function* () {
+    const head = ReplicatedState.loadHead((yield* StateStore).durable, Node.groupId)
+    const { generation } = (yield* RaftLogStore).snapshotPointer()
+    return { generation, head: yield* Effect.fromResult(head) }
+  }).pipe(Effect.provide(Node.storesOffline({ directory: path })))
+  const probe = death === "node" ? yield* CacheProbe.start(path, generation) : undefined
+  if (head === undefined || head.applied.index === 0) return { probe }
+  const { index, term } = head.applied
+  return { probe, cached: { path, clusterId: head.sidecar.clusterId, last: { term, index } } }
+})
 
 /** Refuses the cache of another log, which would otherwise look like a loss of writes. */
 export const requireOf = (
@@ -78,9 +97,9 @@ export const requireOf = (
     return Effect.fail(new DatabaseRefused({ message }))
   })
 
-export const of = (directory: string, cached: Cached | undefined): Standby.Cache<Error> => ({
+export const of = (directory: string, { cached, probe }: Found): Standby.Cache<Error> => ({
   last: cached?.last,
-  empty: empty(directory),
+  empty: Effect.andThen(probe ? Fiber.interrupt(probe) : Effect.void, empty(directory)),
   freeBytes: FreeSpaceStatfs.reader(directory)
 })
 
