@@ -76,7 +76,7 @@ describe("the cache of a standby", () => {
     mkdirSync(join(directory, "database-cache/log"), { recursive: true })
     writeFileSync(join(directory, "database-cache/log/data.mdb"), "plaintext")
     return {
-      cache: Cache.of(directory, { last }),
+      cache: Cache.of(directory, { cached: { last } }),
       files: () => globSync("**/*.mdb", { cwd: directory })
     }
   }
