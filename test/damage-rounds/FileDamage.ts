@@ -99,26 +99,26 @@ export function inflict(
   }
 }
 
-/** Fills pages with zeros. `places` count among the pages of one kind, such as `leaf of kv`. */
-export function zero(path: string, what: string, ...places: ReadonlyArray<number>): void {
+/** Edits pages. `places` count among the pages of one kind, such as `leaf of kv`. */
+export function edit(
+  path: string,
+  what: string,
+  change: (page: Buffer) => unknown,
+  places: ReadonlyArray<number> = [0]
+): void {
   const file = readFileSync(path)
   const pageBytes = file.readUInt32LE(meta.pageBytes)
   const pages = pagesInUse(file, pageBytes).filter((page) => page.what === what)
   for (const place of places) {
     const start = pages.at(place)!.number * pageBytes
-    file.fill(0, start, start + pageBytes)
+    change(file.subarray(start, start + pageBytes))
   }
   writeFileSync(path, file)
 }
 
-/** Edits the first page of one kind, such as `leaf of kv`. */
-export function edit(path: string, what: string, change: (page: Buffer) => unknown): void {
-  const file = readFileSync(path)
-  const pageBytes = file.readUInt32LE(meta.pageBytes)
-  const start = pagesInUse(file, pageBytes).find((page) => page.what === what)!.number * pageBytes
-  change(file.subarray(start, start + pageBytes))
-  writeFileSync(path, file)
-}
+/** Fills pages with zeros. */
+export const zero = (path: string, what: string, ...places: ReadonlyArray<number>): void =>
+  edit(path, what, (page) => page.fill(0), places)
 
 /** Moves a page's commit id into the future. LMDB then writes to that page in its read-only map. */
 export const postdate = (page: Buffer) => page.writeUInt8(0x80, 15)

@@ -25,24 +25,10 @@ import * as NodeFront from "../../../src/layers/front/NodeFront.ts"
 import * as NodeConfigLive from "../../../src/layers/node/NodeConfigLive.ts"
 import * as RpcServerSocket from "../../../src/layers/rpc/ServerSocket.ts"
 import * as Stub from "../../support/ProcessStubServices.ts"
+import { serve } from "../../support/StubServer.ts"
 
 const anyPort = { host: "127.0.0.1", port: 0 }
 const accepting: Stub.Script = { beforeWrite: Effect.void }
-
-/** Serves until the scope closes. */
-const serve = (script: Stub.Script, proposalTimeoutMillis = 2_000) =>
-  Layer.build(
-    RpcServerSocket.layer(anyPort).pipe(
-      Layer.provide(NodeFront.layer),
-      Layer.provide(Stub.layer({ script, proposalTimeoutMillis }))
-    )
-  ).pipe(
-    Effect.map((context) => {
-      const { address } = Context.get(context, SocketServer.SocketServer)
-      assert(address._tag === "InetAddressV4")
-      return { host: "127.0.0.1", port: address.port }
-    })
-  )
 
 describe("the connections of clients", () => {
   it.live(
