@@ -1,6 +1,6 @@
 /**
- * Serves what `sealog serve --database` of 1.9.0 has stored. That service was encrypted while it ran, and
- * then killed. `c634461-service.tgz` holds:
+ * Serves what `sealog serve --database` of each version from 1.9.0 on has stored. Each service was encrypted
+ * while it ran, and then killed. `COMMIT-service.tgz` holds:
  *
  *     database.sql     the `pg_dump` of its tables
  *     holder           its data directory
@@ -13,12 +13,17 @@ import { describe, expect } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import { fresh, it } from "../support/DatabaseService.ts"
 import * as Process from "../support/ProcessSealog.ts"
-import { exported, unpackedArchive } from "./StoredDirectories.ts"
+import { exported, unpackedArchive, versions } from "./StoredDirectories.ts"
 
-describe.each(["with", "without"])("a service of release c634461, %s its directory", (kind) => {
+const cases = versions.slice(versions.indexOf("c634461")).flatMap((release) => [
+  [release, "with"],
+  [release, "without"]
+])
+
+describe.each(cases)("a service of release %s, %s its directory", (release, kind) => {
   it("serves all its data to its access file, and keeps a new write encrypted", function* () {
     const { holder, holds, sealog, server, succeed } = yield* fresh
-    const stored = yield* unpackedArchive("c634461-service.tgz")
+    const stored = yield* unpackedArchive(`${release}-service.tgz`)
     const dump = join(stored, "database.sql")
     yield* server.output("psql", "--set=ON_ERROR_STOP=1", "--file", dump, server.url)
     const directory = kind === "with" ? ["--data-dir", join(stored, "holder")] : []
