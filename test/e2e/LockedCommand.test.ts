@@ -143,6 +143,87 @@ describe("a subprocess of the command that `sealog lock` runs", () => {
   )
 })
 
+/** A module for `--import`. With it, `sealog` finds no `/bin/sh`, as in a distroless image. */
+const hideShell = `
+import processes from "node:child_process"
+import { syncBuiltinESMExports } from "node:module"
+const { spawn } = processes
+processes.spawn = (name, ...rest) => spawn(name === "/bin/sh" ? "/no/sh" : name, ...rest)
+syncBuiltinESMExports()`
+
+/** Starts one copy of itself. Each process prints its id, and exits a while after SIGTERM. */
+const slowJob = `
+process.on("SIGTERM", () => setTimeout(process.exit, 300))
+setTimeout(() => {}, 100_000)
+console.log(String(process.pid))
+if (process.argv[1] === undefined)
+  require("node:child_process").spawn(process.execPath, [...process.execArgv, "child"], { stdio: "inherit" })`
+
+const withoutProc = [
+  "unshare",
+  "-m",
+  "/bin/sh",
+  "-c",
+  'mount -t tmpfs none /proc && exec "$@"',
+  "sh"
+]
+const withoutTools = ["env", "PATH=/no/tools"]
+const withoutShell = [
+  ...withoutTools,
+  `NODE_OPTIONS=--import=data:text/javascript,${encodeURIComponent(hideShell)}`
+]
+
+describe("`sealog lock` in a slim image", () => {
+  const startJob = Effect.fnUntraced(function* (wrapper: ReadonlyArray<string>) {
+    const { address, prefix } = yield* sharedNode
+    const job = ["--", process.execPath, "-e", slowJob]
+    const lock = yield* NodeProcess.start(["lock", `${prefix}job`, "--endpoint", address, ...job], {
+      wrapper
+    })
+    const pids = (yield* lock.lines(2)).map(Number)
+    yield* Effect.addFinalizer(() =>
+      Effect.sync(() => pids.filter(isRunning).map((pid) => process.kill(pid, "SIGKILL")))
+    )
+    return { lock, pids, next: ["lock", `${prefix}job`, "--endpoint", address, "--"] }
+  })
+
+  describe.each([
+    ["tools", withoutTools],
+    ["a shell", withoutShell]
+  ])("without %s", (_what, wrapper) => {
+    it.live("stops the command and its child before the next holder starts", (context) =>
+      Effect.gen(function* () {
+        if (process.platform !== "linux") return context.skip("other systems need `ps`")
+        const { lock, next, pids } = yield* startJob(wrapper)
+        lock.kill("SIGTERM")
+        const { stdout } = yield* NodeProcess.run(...next, "ps", "-o", "stat=", "-p", pids.join())
+        assert.notMatch(stdout, /^[^Z]/m)
+        assert.strictEqual((yield* lock.end).code, 130)
+      }).pipe(Effect.scoped)
+    )
+
+    it.live("stops the command and its child if `sealog` is killed", (context) =>
+      Effect.gen(function* () {
+        if (process.platform !== "linux") return context.skip("other systems need `ps`")
+        const { lock, pids } = yield* startJob(wrapper)
+        lock.kill("SIGKILL")
+        yield* Effect.forEach(pids, hasEnded)
+      }).pipe(Effect.scoped)
+    )
+  })
+
+  it.live("stops the command itself even if the system lists no processes", (context) =>
+    Effect.gen(function* () {
+      if (spawnSync(withoutProc[0]!, [...withoutProc.slice(1), "true"]).status !== 0)
+        return context.skip("hiding /proc needs root and `unshare`")
+      const { lock, next, pids } = yield* startJob(withoutProc)
+      lock.kill("SIGTERM")
+      yield* NodeProcess.run(...next, "true")
+      assert.deepStrictEqual(pids.map(isRunning), [false, true])
+    }).pipe(Effect.scoped)
+  )
+})
+
 it.live.each(["", "/dev/null/job", "no-such-program"])(
   "`sealog lock` exits with 1 and an error if its command cannot be run: %j",
   (name) =>

@@ -44,7 +44,7 @@ export const watch: Effect.Effect<Keyboard, never, Scope.Scope> = Effect.gen(fun
   yield* Effect.addFinalizer(() =>
     Effect.map(hasInterrupted, (isTyped) => {
       clearTimeout(restart)
-      witness.off("exit", onExit).kill("SIGKILL")
+      if (witness.pid !== undefined) witness.off("exit", onExit).kill("SIGKILL")
       if (isTyped) process.once("exit", endBySignal)
     })
   )
@@ -53,8 +53,9 @@ export const watch: Effect.Effect<Keyboard, never, Scope.Scope> = Effect.gen(fun
     Effect.runFork(probe(witness)).addObserver(() => {
       // A system without `sh` or `cat` has no witness.
       const isTyped = witness.exitCode === null ? witness.signalCode !== null : isatty(0)
-      if (!isTyped) otherwise()
-      else if (command?.pid !== undefined) signalOwnGroup(command.pid, signal)
+      if (!isTyped) return otherwise()
+      isInterrupted ||= signal === "SIGINT"
+      if (command?.pid !== undefined) signalOwnGroup(command.pid, signal)
     })
   }
   return { deliver, hasInterrupted }

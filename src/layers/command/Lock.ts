@@ -63,7 +63,9 @@ const run = ({ env, graceMillis, keyboard, line: [name = "", ...args], lost }: R
       Effect.as(deadline, false)
     ).pipe(
       Effect.flatMap((isStopped) => (isStopped ? Effect.void : processes.stop("SIGKILL"))),
-      Effect.timeoutOption(stopMillisMax + killMillis)
+      Effect.timeoutOption(stopMillisMax + killMillis),
+      // A command that no signal reaches, such as that of another user, keeps the lock until it exits.
+      Effect.andThen(processes.exited)
     )
     let child: ChildProcess | undefined
     let restoreSignals = () => {}
