@@ -13,6 +13,7 @@ import * as HttpServerResponse from "effect/http/HttpServerResponse"
 import * as HttpApiBuilder from "effect/http-api/HttpApiBuilder"
 import * as HttpApiMiddleware from "effect/http-api/HttpApiMiddleware"
 import * as Layer from "effect/Layer"
+import * as Stream from "effect/Stream"
 import type * as Endpoint from "../../domain/Endpoint.ts"
 import * as JsonBytes from "../../domain/kv/JsonBytes.ts"
 import { KvStore } from "../../services/requests/KvStore.ts"
@@ -35,7 +36,23 @@ const retrySeconds = 1
 /** Headers for an event stream. Without them, an nginx proxy holds events back until its buffer is full. */
 const noBufferingHeaders = { "cache-control": "no-cache", "x-accel-buffering": "no" }
 
-/** Adds `www-authenticate` to a 401, `retry-after` to a 503, and `noBufferingHeaders` to an event stream. */
+/** JSON allows these characters in a string, but readers such as Python's `splitlines` end a line there. */
+const lineBreaks = ["\u0085", "\u2028", "\u2029"].map((text) => ({
+  text,
+  bytes: Buffer.from(text),
+  escaped: `\\u${text.charCodeAt(0).toString(16).padStart(4, "0")}`
+}))
+
+/** `event` is a whole event, in which only the strings of its JSON can hold such a character. */
+function escapeLineBreaks(event: Uint8Array): Uint8Array {
+  let result = Buffer.from(event.buffer, event.byteOffset, event.length)
+  for (const { bytes, escaped, text } of lineBreaks) {
+    if (result.includes(bytes)) result = Buffer.from(result.toString().replaceAll(text, escaped))
+  }
+  return result
+}
+
+/** Adds `www-authenticate` to a 401 and `retry-after` to a 503, and completes an event stream. */
 function withStandardHeaders(response: Response): Response {
   if (response.status === 401) {
     return HttpServerResponse.setHeader(response, "www-authenticate", "Bearer")
@@ -47,9 +64,17 @@ function withStandardHeaders(response: Response): Response {
   if (response.status === 503) {
     return HttpServerResponse.setHeader(response, "retry-after", String(retrySeconds))
   }
-  return response.headers["content-type"]?.startsWith("text/event-stream") === true
-    ? HttpServerResponse.setHeaders(response, noBufferingHeaders)
-    : response
+  const { body, status } = response
+  if (body._tag !== "Stream" || body.contentType !== "text/event-stream") return response
+  return HttpServerResponse.stream(Stream.map(body.stream, escapeLineBreaks), {
+    status,
+    // Without a charset, Python's `requests` decodes the stream as Latin-1.
+    headers: {
+      ...response.headers,
+      ...noBufferingHeaders,
+      "content-type": "text/event-stream; charset=utf-8"
+    }
+  })
 }
 
 /** The failures for the statuses that the router produces without a JSON body. */

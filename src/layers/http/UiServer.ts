@@ -116,7 +116,11 @@ const handleAction = (
   )
 
 const refuse = (text: string): Answer =>
-  HttpServerResponse.text(`${text}${openHint}`, { status: 403, headers })
+  HttpServerResponse.text(`${text}${openHint}`, {
+    status: 403,
+    contentType: "text/plain; charset=utf-8",
+    headers
+  })
 
 /**
  * Accepts a request only if its `Origin` header matches this server, so that other sites cannot post actions.

@@ -96,15 +96,14 @@ const metricsResponse = Effect.map(PrometheusMetrics.format(), (body) =>
   HttpServerResponse.text(body, { contentType: "text/plain; version=0.0.4; charset=utf-8" })
 )
 
+const textResponse = (line: string, status: number) =>
+  HttpServerResponse.text(`${line}\n`, { status, contentType: "text/plain; charset=utf-8" })
+
 /** Refuses unknown host names, so that a web page cannot read the answer through DNS rebinding. */
 const unlessForeign = <E, R>(answer: Effect.Effect<HttpServerResponse.HttpServerResponse, E, R>) =>
   Effect.flatMap(HttpServerRequest.HttpServerRequest, ({ headers }) =>
     HttpHost.isForeignName(headers.host)
-      ? Effect.succeed(
-          HttpServerResponse.text("use an IP address or localhost as the host name\n", {
-            status: 421
-          })
-        )
+      ? Effect.succeed(textResponse("use an IP address or localhost as the host name", 421))
       : answer
   )
 
@@ -117,7 +116,7 @@ const guardedMetrics = ({ refusalOf }: Guard) =>
     const refusal = refusalOf(pin, secure.servername || "")
     return refusal === undefined
       ? metricsResponse
-      : Effect.succeed(HttpServerResponse.text(`${refusal.message}\n`, { status: 403 }))
+      : Effect.succeed(textResponse(refusal.message, 403))
   })
 
 /** Makes the health probes answer only "ok" or "unavailable", because their callers are not authenticated. */
@@ -155,7 +154,7 @@ const routesOf = (
 const probeResponse = (judge: () => Verdict) =>
   Effect.map(HttpServerRequest.HttpServerRequest, ({ headers }) => {
     const { isGood, text } = HttpHost.isForeignName(headers.host) ? briefOf(judge()) : judge()
-    return HttpServerResponse.text(`${text}\n`, { status: isGood ? 200 : 503 })
+    return textResponse(text, isGood ? 200 : 503)
   })
 
 /** Closes the server even if a client never finishes its request. */

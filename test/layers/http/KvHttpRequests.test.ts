@@ -8,7 +8,7 @@ import * as SealogClient from "../../../src/layers/client/SealogClient.ts"
 import { KvStore } from "../../../src/services/requests/KvStore.ts"
 import { Leases } from "../../../src/services/requests/Leases.ts"
 import { Watch } from "../../../src/services/requests/Watch.ts"
-import { type Ask, askAt, type Reply, servedGateway } from "../../support/ServedGateway.ts"
+import { type Ask, askAt, type Reply, servedGateway, token } from "../../support/ServedGateway.ts"
 import { servedNode } from "../../support/ServedNode.ts"
 
 interface Served {
@@ -35,6 +35,26 @@ const test = (name: string, body: (served: Served) => Promise<void>, needsTicket
 const refusalOf = ({ body, status }: Reply) => `${status} ${body.message && body.error}`
 const value = { value: "x" }
 const noToken = { authorization: "" }
+
+test("a watch names its charset, and escapes each character at which a reader may split lines", async ({
+  ask,
+  url
+}) => {
+  const text = "Zürich\u0085\u2028\u2029\\\u2028"
+  const response = await fetch(`${url}/v1/watch`, {
+    headers: { authorization: `Bearer ${token}` }
+  })
+  expect(response.headers.get("content-type")).toBe("text/event-stream; charset=utf-8")
+  expect(response.headers.get("x-accel-buffering")).toBe("no")
+  await ask(`PUT /v1/keys/${encodeURIComponent(text)}`, { value: text })
+  let received = ""
+  for await (const piece of response.body!.pipeThrough(new TextDecoderStream())) {
+    received += piece
+    if (/"put".*\n\n/s.test(received)) break
+  }
+  const line = received.split(/[\n\u0085\u2028\u2029]/).find((line) => line.includes('"put"'))!
+  expect(JSON.parse(line.slice("data:".length)).changes).toMatchObject([{ key: text, value: text }])
+})
 
 describe("with conditional requests to the HTTP gateway", () => {
   // R stands for the key's revision. The flags say whether the condition holds with and without the key.

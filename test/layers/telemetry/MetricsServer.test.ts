@@ -29,6 +29,7 @@ const asked = (
 ) =>
   Effect.promise(async () => {
     const answer = await fetch(`http://${host}:${port}/${path}`)
+    assert.strictEqual(answer.headers.get("content-type"), "text/plain; charset=utf-8")
     return `${answer.status} ${(await answer.text()).trim()}`
   })
 
