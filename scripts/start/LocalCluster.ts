@@ -5,8 +5,10 @@ import { dirname, join, relative } from "node:path"
 import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
 import * as Latch from "effect/Latch"
+import * as Layer from "effect/Layer"
 import * as Idempotent from "../../src/layers/client/Idempotent.ts"
 import * as RpcClientSocket from "../../src/layers/client/RpcClientSocket.ts"
+import * as DataDirectoryLock from "../../src/layers/storage/DataDirectoryLock.ts"
 import * as NodeProcess from "../processes/NodeProcess.ts"
 import * as Plan from "./Plan.ts"
 import * as ReadableLine from "./ReadableLine.ts"
@@ -26,8 +28,19 @@ const say = (text: string, source = "cluster") => {
   process.stdout.write(`${source.padEnd(width)}| ${text}\n`)
 }
 
+/** Locks the directory until the scope closes. A directory that cannot be opened may still be removed. */
+const lockStopped = (directory: string) =>
+  Effect.catchTags(Layer.build(DataDirectoryLock.layer({ directory })), {
+    DataDirectoryFailure: () => Effect.void,
+    DataDirectoryLocked: () =>
+      new StartRefused({
+        message: `a node still runs in ${directory}, so nothing was removed; stop the earlier \`npm start\` with Ctrl-C`
+      })
+  })
+
 /** Removes only the nodes' directories and the KEK. Anything else in the data directory stays. */
 const reset = Effect.fnUntraced(function* ({ kekFile, nodes }: Plan.Plan) {
+  for (const { directory } of nodes) if (existsSync(directory)) yield* lockStopped(directory)
   const paths = [...nodes.map(({ directory }) => directory), kekFile]
   const existingPaths = paths.filter((path) => existsSync(path))
   for (const path of existingPaths) {
@@ -35,7 +48,7 @@ const reset = Effect.fnUntraced(function* ({ kekFile, nodes }: Plan.Plan) {
   }
   const names = existingPaths.map((path) => relative(process.cwd(), path))
   say(names.length === 0 ? "there was nothing to remove" : `removed ${names.join(", ")}`)
-})
+}, Effect.scoped)
 
 const generateKek = Effect.fnUntraced(function* ({ kekFile }: Plan.Plan) {
   if (existsSync(kekFile)) return

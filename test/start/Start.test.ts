@@ -3,7 +3,7 @@
  * back, Ctrl-C, and a reset.
  */
 import { type ChildProcess, execFileSync, spawn } from "node:child_process"
-import { existsSync } from "node:fs"
+import { existsSync, readFileSync } from "node:fs"
 import { join } from "node:path"
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
@@ -170,7 +170,7 @@ describe("npm start", () => {
       })
   )
 
-  it.live("reports a node that refuses to start, and does not restart it", () =>
+  it.live("neither restarts a node that refuses to start, nor resets a running cluster", () =>
     Effect.gen(function* () {
       const temporary = yield* Process.temporaryDirectory
       const directory = join(temporary, "data")
@@ -182,6 +182,14 @@ describe("npm start", () => {
       assert.strictEqual(yield* second.end(), 1)
       assert.match(second.output, /n1 +\| sealog: .*(locked|in use|another process)/i)
       assert.match(second.output, /n1 refused to start and is not started again/)
+
+      const kek = readFileSync(join(directory, "kek"))
+      const third = yield* start("--port", `${port}`, "--data-dir", directory, "--reset")
+      assert.strictEqual(yield* third.end(), 1)
+      assert.match(third.output, /^a node still runs in .*n1, so nothing was removed/)
+      assert.deepStrictEqual(readFileSync(join(directory, "kek")), kek)
+      for (const name of ["n1", "n2", "n3"])
+        assert.isTrue(existsSync(join(directory, name, "SOCKET")))
     })
   )
 })
