@@ -9,9 +9,11 @@ import * as NodeServices from "@effect/platform-node/NodeServices"
 import * as Effect from "effect/Effect"
 import * as CommandLine from "./layers/command/CommandLine.ts"
 import * as Failure from "./layers/command/Failure.ts"
+import * as TerminalMode from "./layers/command/TerminalMode.ts"
 
 // Ignore SIGUSR1. By default it starts Node's debugger, through which the encryption keys could be read.
 process.on("SIGUSR1", () => {})
+TerminalMode.leaveToPager()
 
 CommandLine.run.pipe(
   Effect.provide(NodeServices.layer),

@@ -132,13 +132,17 @@ export class NoNodeInDirectory extends ReadableError.WithSchema<NoNodeInDirector
   {
     directory: Schema.String,
     /** True if a permission hides the directory's content, so it may well hold a node's data. */
-    isDenied: Schema.optionalKey(Schema.Boolean)
+    isDenied: Schema.optionalKey(Schema.Boolean),
+    /** True if the directory looks like the cache of a log in a database. */
+    isCache: Schema.optionalKey(Schema.Boolean)
   }
 ) {
   override get message() {
     if (this.isDenied === true)
       return `permission denied: this user cannot read ${this.directory}; ${adviceOnOwner(this.directory)}`
-    return `${this.directory} does not contain a node's data; use the directory that you passed to \`serve --data-dir\`. With --database, that directory is only a cache: work on a backup from \`snapshot save\` instead. ${CacheAdvice.rescue}`
+    const absence = `${this.directory} does not contain a node's data; use the directory that you passed to \`serve --data-dir\``
+    if (this.isCache !== true) return absence
+    return `${absence}. With --database, that directory is only a cache: work on a backup from \`snapshot save\` instead. ${CacheAdvice.rescue}`
   }
 }
 

@@ -27,6 +27,7 @@ import type * as Layer from "effect/Layer"
 import * as Predicate from "effect/Predicate"
 import * as Runtime from "effect/Runtime"
 import { ListenFailure } from "../../domain/api/Errors.ts"
+import * as ErrorCode from "../../domain/ErrorCode.ts"
 import { KekUnavailable } from "../../domain/encryption/Errors.ts"
 import * as Halt from "../../domain/engine/Halt.ts"
 import { StateNotRebuilt } from "../../domain/integrity/Rebuild.ts"
@@ -160,8 +161,23 @@ export const report = <A, E, R>(command: Effect.Effect<A, E, R>): Effect.Effect<
       return Output.complain(withName(error.cause))
     }
     const json = jsonOf(error)
-    return printFailure(json, isBug(cause) ? `this is a bug: ${json.message}` : withName(error))
+    if (!isBug(cause)) return printFailure(json, withName(error))
+    const message = loadFailureOf(error)
+    return message === undefined
+      ? printFailure(json, `this is a bug: ${json.message}`)
+      : printFailure({ ...json, message }, message)
   })
+
+/** Explains why LMDB's binary does not load. It is the only native module that a command imports. */
+function loadFailureOf(error: unknown): string | undefined {
+  const { message } = jsonOf(error)
+  const isMissing = message.startsWith("No native build was found")
+  if (!isMissing && ErrorCode.of(error) !== "ERR_DLOPEN_FAILED") return undefined
+  const cause = /GLIBC|CXXABI/.test(message)
+    ? "this system's C library is too old for LMDB's prebuilt binary, which needs glibc 2.34"
+    : "LMDB has no binary that loads on this system"
+  return `${cause}; use another system, or compile LMDB as docs/operate/deploy.md#install describes (${message.split("\n")[0]})`
+}
 
 /** Prints the sentence on stderr and, with `--json`, the JSON on stdout. */
 const printFailure = (json: ReturnType<typeof jsonOf>, sentence: string): Effect.Effect<void> => {

@@ -102,7 +102,7 @@ const generateInFile = Effect.fnUntraced(function* (path: string) {
   }).pipe(Effect.uninterruptible)
   yield* Output.answer({
     json: { out: path, bytes: keyBytes },
-    text: `wrote a new KEK to ${path}; the data cannot be read without this key, so back it up separately from the data`
+    text: `wrote a new KEK to ${path}; the data cannot be read without this key, so back it up separately from the data; keep it out of Git, and out of any folder that a web server publishes`
   })
 })
 

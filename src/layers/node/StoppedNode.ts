@@ -11,6 +11,7 @@ import * as Layer from "effect/Layer"
 import { NoNodeInDirectory } from "../../domain/state/Errors.ts"
 import * as TransportNone from "../peer/TransportNone.ts"
 import * as PathAccess from "../runtime/PathAccess.ts"
+import * as DatabaseCache from "../storage/DatabaseCache.ts"
 import * as Node from "./Node.ts"
 
 export const stores = ({ directory, mayBeMoved }: Parameters<typeof Node.storesOffline>[0]) =>
@@ -26,8 +27,13 @@ export const stores = ({ directory, mayBeMoved }: Parameters<typeof Node.storesO
 export const absenceIn = (directory: string): NoNodeInDirectory =>
   new NoNodeInDirectory({
     directory,
-    ...(PathAccess.isHidden(join(directory, "log")) && { isDenied: true })
+    ...(PathAccess.isHidden(join(directory, "log")) && { isDenied: true }),
+    ...(isCache(directory) && { isCache: true })
   })
+
+/** `serve` keeps its cache in a folder of its directory. The cache itself is a state without a log. */
+const isCache = (directory: string): boolean =>
+  DatabaseCache.isIn(directory) || existsSync(join(directory, "state"))
 
 /** Whether a single node died because its directory belongs to a cluster. Only the open node knows that. */
 export const hasOtherMembers = (defect: unknown): boolean =>
