@@ -29,8 +29,8 @@ describe("a command that cannot write to stdout", () => {
 })
 
 /**
- * Runs its arguments as the first command of a pipeline. Like a pager that quits, it turns the terminal's echo
- * on while the command runs. Prints whether the echo has stayed on, and what the terminal has shown.
+ * Runs its arguments as the first command of a pipeline. Like a pager that quits, it turns the echo on
+ * while the command runs. Prints whether the echo has stayed on, and what the terminal has shown.
  */
 const pager = `
 import os, pty, subprocess, sys, termios

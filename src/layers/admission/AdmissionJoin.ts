@@ -11,13 +11,14 @@ import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Endpoint from "../../domain/Endpoint.ts"
 import type { WriterIdentity } from "../../domain/encryption/WriterIdentity.ts"
+import * as Failover from "../../domain/engine/Failover.ts"
 import * as AdmissionAnswer from "../../domain/peer/AdmissionAnswer.ts"
 import type { Introduction } from "../../domain/peer/Introduction.ts"
 import * as ShellCommand from "../../domain/ShellCommand.ts"
 import { version } from "../../domain/Version.ts"
 import { Admission } from "../../services/admission/Admission.ts"
 import type { Keystore } from "../../services/encryption/Keystore.ts"
-import type { NodeConfig } from "../../services/node/NodeConfig.ts"
+import { NodeConfig } from "../../services/node/NodeConfig.ts"
 import type { Telemetry } from "../../services/telemetry/Telemetry.ts"
 import * as MonotonicClock from "../runtime/MonotonicClock.ts"
 import * as AdmissionRetry from "./AdmissionRetry.ts"
@@ -39,15 +40,10 @@ export interface Options {
   readonly secret?: IntroductionDial.Secret | undefined
 }
 
-/**
- * How long a newly started node keeps retrying if the answer is `invitationUnknown`. This period is longer
- * than an election.
- */
-const graceMillis = 4_000
-
 const make = Effect.fnUntraced(function* (options: Options) {
   const { address, hasKek, secret, target } = options
   const context = yield* Effect.context<Keystore | NodeConfig | Telemetry>()
+  const graceMillis = Failover.millisOf(yield* NodeConfig)
   const reportWaiting = yield* AdmissionRetry.makeWaitReporter
   const admit = Effect.fnUntraced(function* ({ incarnation, nodeName }: WriterIdentity) {
     yield* Challenge.listen(options.listen ?? address, { nodeName, incarnation })

@@ -12,6 +12,7 @@ import { type LogIndex, NodeName } from "../../domain/Ids.ts"
 import * as Limits from "../../domain/Limits.ts"
 import * as BootstrapList from "../../domain/peer/BootstrapList.ts"
 import * as Join from "../../domain/peer/Join.ts"
+import * as ElectionTimeout from "../node/ElectionTimeout.ts"
 import * as NodeConfigLive from "../node/NodeConfigLive.ts"
 
 /** The environment variables of all flags. A `--config` file uses the same names. */
@@ -175,6 +176,24 @@ export const peerListen = endpointFlag("peer-listen", 1).pipe(
 export const peerAdvertise = endpointFlag("peer-advertise", 1).pipe(
   Flag.withDescription(
     "Address that other members use to reach this node, if it differs from --peer-listen; host names are resolved on each connection"
+  ),
+  Flag.optional
+)
+
+export const electionTimeoutMillis: Flag.Flag<Option.Option<number>> = textFlag(
+  "election-timeout"
+).pipe(
+  Flag.withMetavar("DURATION"),
+  Flag.filterMap(
+    (text) =>
+      Option.filter(
+        millisOf(text),
+        (millis) => millis >= ElectionTimeout.millisMin && millis <= ElectionTimeout.millisMax
+      ),
+    () => "Expected a duration from 1s to 10s, such as 3s"
+  ),
+  Flag.withDescription(
+    "How long to wait for a silent leader, or for a connection to a member; 1s to 10s. Default: 1s"
   ),
   Flag.optional
 )

@@ -37,7 +37,7 @@ const connectionsMax = 64
 const answerMillisMax = 1_000
 /**
  * The interval between pings. If a member leaves four pings unanswered, the requests to that member fail.
- * Four intervals give the cluster time to elect a new leader, in case the silent member was the leader.
+ * If the silent member was the leader, the retry then waits for the next leader.
  */
 const pingMillis = 1_000
 /** How long an unused connection stays open. */

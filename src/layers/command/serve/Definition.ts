@@ -44,6 +44,7 @@ export const command = Command.make(
     join: Flags.join,
     peerListen: Flags.peerListen,
     peerAdvertise: Flags.peerAdvertise,
+    electionTimeoutMillis: Flags.electionTimeoutMillis,
     ...KekSource.flags,
     beginInPlaintext: Flags.beginInPlaintext,
     rebuildState: Flags.rebuildState,
@@ -84,6 +85,7 @@ export const command = Command.make(
         join: Option.getOrUndefined(options.join),
         peerListen: Option.getOrUndefined(options.peerListen),
         peerAdvertise: Option.getOrUndefined(options.peerAdvertise),
+        electionTimeoutMillis: Option.getOrUndefined(options.electionTimeoutMillis),
         otlpEndpoint: Option.getOrUndefined(options.otlpEndpoint)
       })
     },

@@ -23,6 +23,7 @@ import type { NodeSettingsInput } from "../../../services/node/NodeConfig.ts"
 import { OpenFiles } from "../../../services/storage/OpenFiles.ts"
 import * as NodeFront from "../../front/NodeFront.ts"
 import type * as DatabaseNode from "../../node/DatabaseNode.ts"
+import * as ElectionTimeout from "../../node/ElectionTimeout.ts"
 import type * as Node from "../../node/Node.ts"
 import { NodeHalted } from "../../node/NodeHalted.ts"
 import * as Serving from "../../node/Serving.ts"
@@ -137,6 +138,7 @@ const settingsOf = (options: Common): NodeSettingsInput => ({
   keepHistoryBytes: (options.historyMebibytes ?? 0) * Limits.mebibyte,
   keyAgeMaxMillis: Duration.toMillis(Duration.days(options.keyDays)),
   storeBytesMax: options.storeBytesMax,
+  ...(options.electionTimeoutMillis && ElectionTimeout.settingsOf(options.electionTimeoutMillis)),
   ...(options.isExpiryOff && { expiryKeysMax: 0 })
 })
 

@@ -34,6 +34,7 @@ export interface Common extends KekSource.KekFlags, Metrics.Options {
   readonly join: Join | undefined
   readonly peerListen: Endpoint.Endpoint | undefined
   readonly peerAdvertise: Endpoint.Endpoint | undefined
+  readonly electionTimeoutMillis?: number | undefined
   /**
    * If true, a new cluster starts unencrypted even though the node has a KEK. Ignored for an existing
    * cluster.
