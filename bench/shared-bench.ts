@@ -51,6 +51,10 @@ const flags = {
     Flag.withDefault(100_000),
     Flag.withDescription("With --service: number of keys for the start and for the memory")
   ),
+  mebibytes: Flag.Int("mebibytes").pipe(
+    Flag.withDefault(600),
+    Flag.withDescription("With --service: size of the large store, in values of 128 KiB")
+  ),
   json: Flag.Boolean("json").pipe(
     Flag.withDefault(false),
     Flag.withDescription("Print the result as one line of JSON")
@@ -65,9 +69,10 @@ type Answer = Stretch & { readonly cpuMillis: number; readonly heapBytes: number
 const command = Command.make(
   "shared-bench",
   flags,
-  Effect.fnUntraced(function* ({ callers, json, keys, logs, rounds, saves, seconds, service }) {
+  Effect.fnUntraced(function* (options) {
+    const { callers, json, logs, rounds, saves, seconds, service } = options
     const url = yield* Postgres.start({ hasStandby: false })
-    if (service) return yield* Service.run({ url, callers, keys, rounds, seconds })
+    if (service) return yield* Service.run({ ...options, url })
     const table = Effect.flatMap(
       SqlClient.SqlClient,
       (sql) => sql`CREATE TABLE plain (id bigserial PRIMARY KEY, name text, body bytea)`

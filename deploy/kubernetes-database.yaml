@@ -93,7 +93,8 @@ spec:
             periodSeconds: 5
             timeoutSeconds: 5
           resources:
-            # Many watchers or a large state need more: see docs/operate/deploy.md, "Memory".
+            # Many watchers need more, and so does a takeover of over 600 MiB of data that is overwritten
+            # constantly: see docs/operate/postgresql.md.
             requests: { cpu: 250m, memory: 1Gi }
             limits: { memory: 2Gi }
           securityContext:

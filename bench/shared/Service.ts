@@ -1,8 +1,9 @@
 /**
  * Measures `sealog serve --database` on a local PostgreSQL: its rates beside one node on disk, its takeovers,
- * its start with an empty directory, and its memory without a directory. Both sides are encrypted, and values
- * have 1 KiB.
+ * its start with an empty directory, and its memory with and without a directory. Both sides are encrypted.
+ * Values have 1 KiB, except in the large store.
  */
+import { randomBytes } from "node:crypto"
 import { join } from "node:path"
 import { chunksOf } from "effect/Array"
 import * as Context from "effect/Context"
@@ -22,6 +23,7 @@ export interface Options {
   readonly url: string
   readonly callers: number
   readonly keys: number
+  readonly mebibytes: number
   readonly rounds: number
   readonly seconds: number
 }
@@ -154,6 +156,31 @@ const measureMemory = Effect.fnUntraced(function* (place: Place, keyCount: numbe
   )
 }, Effect.scoped)
 
+const largeValueBytes = 128 * 1024
+
+/** Writes a large store three times. A standby then takes over, while the compaction still lags behind. */
+const measureLargeStore = Effect.fnUntraced(function* (place: Place, { mebibytes }: Options) {
+  const holder = yield* place.instance("large")
+  const store = yield* storeOf(holder)
+  const standby = yield* place.instance("large")
+  yield* standby.said(/event=StandingBy/)
+  const value = randomBytes(largeValueBytes)
+  const puts = Array.from({ length: (mebibytes * 2 ** 20) / largeValueBytes }, (_, at) =>
+    KvOperation.put(`key-${at}`, value)
+  )
+  const writeAll = Effect.forEach(
+    chunksOf(puts, 4),
+    (onSuccess) => store.txn({ compares: [], onSuccess, onFailure: [] }),
+    { concurrency: 4, discard: true }
+  )
+  const writing = yield* withPeak(holder, Effect.replicateEffect(writeAll, 3))
+  holder.kill("SIGKILL")
+  const takeover = yield* withPeak(standby, secondsOf(standby.firstLine))
+  console.log(
+    `a directory, ${mebibytes} MiB written three times: at most ${writing.mebibytes} MiB anonymous; takeover after SIGKILL: ${takeover.result.toFixed(1)} s, at most ${takeover.mebibytes} MiB`
+  )
+}, Effect.scoped)
+
 export const run = Effect.fnUntraced(function* (options: Options) {
   const place = yield* makePlace(options.url)
   yield* compareRates(place, options)
@@ -162,4 +189,5 @@ export const run = Effect.fnUntraced(function* (options: Options) {
     yield* timeStart(place, keyCount)
     yield* measureMemory(place, keyCount)
   }
+  yield* measureLargeStore(place, options)
 })

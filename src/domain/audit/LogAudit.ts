@@ -30,20 +30,35 @@ const pageBytesMax = 256 * 1024
 
 type Log = Pick<LogReader, "entries" | "firstIndex" | "lastIndex">
 
+/** Counts log entries. Add them in the order of the log. */
+export class EntryCounter extends SealCounter {
+  private readonly sealing: EntrySealing
+
+  constructor(state: ReplicatedState.ReplicatedState) {
+    super(state.sidecar, "raft")
+    this.sealing = new EntrySealing(state)
+  }
+
+  add(entry: Entry): void {
+    const isSealed = this.sealing.passed(entry)
+    const isNew = entry.index > this.sealing.appliedIndex
+    if (isSealed) this.sealedUnder(keyIdOf(entry), isNew)
+    else if (entry.kind === "normal" && !isClusterCommand(entry)) this.clear()
+  }
+}
+
 /** One audit of the log. Mutable: call `next` until `isComplete`, then read the counts. */
 export class LogAudit {
-  readonly entries: SealCounter
+  readonly entries: EntryCounter
   /** The log's first and last index when the audit began. */
   readonly first: LogIndex
   readonly last: LogIndex
   private readonly log: Log
-  private readonly sealing: EntrySealing
   private from: LogIndex
 
   constructor(log: Log, state: ReplicatedState.ReplicatedState) {
     this.log = log
-    this.entries = new SealCounter(state.sidecar, "raft")
-    this.sealing = new EntrySealing(state)
+    this.entries = new EntryCounter(state)
     this.first = log.firstIndex()
     this.last = log.lastIndex()
     this.from = this.first
@@ -65,16 +80,9 @@ export class LogAudit {
     this.from = Position.larger(this.from, this.log.firstIndex())
     const until = Position.after(Position.smaller(this.last, this.log.lastIndex()))
     const entries = this.readPage(until)
-    for (const entry of entries) this.add(entry)
+    for (const entry of entries) this.entries.add(entry)
     if (entries.length === 0) this.entries.unreadable()
     this.from = Position.plus(this.from, Math.max(1, entries.length))
-  }
-
-  private add(entry: Entry): void {
-    const isSealed = this.sealing.passed(entry)
-    const isNew = entry.index > this.sealing.appliedIndex
-    if (isSealed) this.entries.sealedUnder(keyIdOf(entry), isNew)
-    else if (entry.kind === "normal" && !isClusterCommand(entry)) this.entries.clear()
   }
 
   /**

@@ -16,7 +16,7 @@ import * as Semaphore from "effect/Semaphore"
 import * as ReplicatedState from "../../domain/apply/ReplicatedState.ts"
 import * as DatabaseAudit from "../../domain/audit/DatabaseAudit.ts"
 import * as FileHistory from "../../domain/audit/FileHistory.ts"
-import { LogAudit } from "../../domain/audit/LogAudit.ts"
+import { EntryCounter, LogAudit } from "../../domain/audit/LogAudit.ts"
 import type { MemberAudit } from "../../domain/audit/MemberAudit.ts"
 import { NameAudit } from "../../domain/audit/NameAudit.ts"
 import type { SealCount } from "../../domain/audit/SealCount.ts"
@@ -31,7 +31,7 @@ import { version } from "../../domain/Version.ts"
 import * as HistoryRecord from "../../domain/watch/HistoryRecord.ts"
 import { Boot } from "../../services/admission/Boot.ts"
 import { Audit } from "../../services/cleanup/Audit.ts"
-import { SharedLead } from "../../services/database-log/SharedLead.ts"
+import { type Inspection, SharedLead } from "../../services/database-log/SharedLead.ts"
 import { RaftEngine } from "../../services/engine/RaftEngine.ts"
 import { DamageMark } from "../../services/integrity/DamageMark.ts"
 import { NodeConfig } from "../../services/node/NodeConfig.ts"
@@ -65,13 +65,38 @@ const make = Effect.gen(function* () {
   // limit that growth, run only one audit at a time.
   const turn = yield* Semaphore.make(1)
 
-  const runAudit = <A extends Paged>(audit: A, seenBefore: number): Effect.Effect<A> =>
+  const addProgress = (count: number): void => {
+    const { rowCount = 0, seenCount = 0 } = passes.audit ?? {}
+    passes.audit = { seenCount: seenCount + count, rowCount }
+  }
+  const runAudit = <A extends Paged>(audit: A, isObsolete = () => false): Effect.Effect<A> =>
     SharedTimeSlice.scan(thread, () => {
-      if (!audit.isComplete) audit.next()
-      const { rowCount = 0 } = passes.audit ?? {}
-      passes.audit = { seenCount: seenBefore + audit.seenCount, rowCount }
+      if (audit.isComplete || isObsolete()) return false
+      const { seenCount } = audit
+      audit.next()
+      addProgress(audit.seenCount - seenCount)
       return !audit.isComplete
     }).pipe(Effect.as(audit))
+
+  const isInDatabase = (): boolean => lead?.snapshotBytes() !== undefined
+  /** Call this last: if the log moves to a database during the audit, only the entries there count. */
+  const readDatabase = Effect.fnUntraced(function* (
+    { entries, first, last }: LogAudit,
+    state: ReplicatedState.ReplicatedState
+  ) {
+    const stored = new EntryCounter(state)
+    const visit: Inspection["visit"] = (page) =>
+      thread.run(() =>
+        Effect.sync(() => {
+          for (const entry of page) stored.add(entry)
+          addProgress(page.length)
+        })
+      )
+    const contents = lead && (yield* lead.contents({ through: last, visit }))
+    return typeof contents === "object"
+      ? { contents, entries: stored, first: Position.smaller(first, contents.firstIndex) }
+      : { contents, entries, first }
+  })
 
   const read = Effect.gen(function* () {
     // Treat a storage failure as a defect, because such a failure stops the node anyway.
@@ -94,18 +119,15 @@ const make = Effect.gen(function* () {
       }),
       () => Effect.sync(() => delete passes.audit)
     )
-    const { entries, first, last } = yield* runAudit(logAudit, 0)
+    yield* runAudit(logAudit, isInDatabase)
     const stateAudit = new StateAudit.StateAudit(stored, state)
-    const { results, seenCount, valueRowCount, values } = yield* runAudit(stateAudit, entryCount)
-    const { count: names } = yield* runAudit(
-      new NameAudit(stored, valueRowCount),
-      entryCount + seenCount
-    )
-    const counts = { entries: entries.count, values: values.count, results: results.count, names }
+    const { results, valueRowCount, values } = yield* runAudit(stateAudit)
+    const { count: names } = yield* runAudit(new NameAudit(stored, valueRowCount))
     if ([values.count, results.count, names].some(({ unreadableCount }) => unreadableCount > 0))
       mark.set("read")
     const files = { logWrittenAnew: log.writtenAnew(), stateFile }
-    const contents = lead && (yield* lead.contents)
+    const { contents, entries, first } = yield* readDatabase(logAudit, state)
+    const counts = { entries: entries.count, values: values.count, results: results.count, names }
     return {
       clusterId,
       memberId,
@@ -117,7 +139,7 @@ const make = Effect.gen(function* () {
       storageEnvelopeIndex,
       cutoverIndex,
       firstIndex: first,
-      lastIndex: last,
+      lastIndex: logAudit.last,
       ...counts,
       sealsNames: state.members.level >= Level.sealedNames,
       ...(typeof contents === "object"

@@ -9,6 +9,7 @@ import * as Layer from "effect/Layer"
 import type { GroupId } from "../../domain/Ids.ts"
 import * as Compaction from "../../domain/log/Compaction.ts"
 import { SharedLead } from "../../services/database-log/SharedLead.ts"
+import { AppliedState } from "../../services/engine/AppliedState.ts"
 import { LogCompaction } from "../../services/engine/LogCompaction.ts"
 import { RaftEngine } from "../../services/engine/RaftEngine.ts"
 import { NodeConfig, type NodeSettingsInput } from "../../services/node/NodeConfig.ts"
@@ -37,7 +38,8 @@ const saveSnapshot = (groupId: GroupId) =>
 
 const make = Effect.fnUntraced(function* (options: Options) {
   const { groupId } = options
-  const { failed, snapshotBytes } = yield* SharedLead
+  const { failed, release, snapshotBytes } = yield* SharedLead
+  const applied = yield* AppliedState
   const context = yield* Effect.context<SharedLead | Snapshot.Needs>()
   const before = Effect.provideContext(saveSnapshot(groupId), context)
   const polls = yield* Following.makePolls
@@ -51,6 +53,7 @@ const make = Effect.fnUntraced(function* (options: Options) {
   return LogCompaction.of({
     ...compaction,
     progressed: () => {
+      release(applied.position.index)
       polls.appended()
       compaction.progressed()
     },

@@ -1,7 +1,7 @@
 /**
  * Reads what the database holds of a log, for the audit (SPEC §25). Nothing comes from the cache.
  *
- * Proof: `test/layers/node/SharedProcedures.test.ts`.
+ * Proof: `test/layers/node/SharedProcedures.test.ts`, `test/layers/node/SharedSealing.test.ts`.
  */
 import * as Effect from "effect/Effect"
 import type { Contents } from "../../domain/audit/DatabaseAudit.ts"
@@ -13,12 +13,20 @@ import * as Snapshot from "./Snapshot.ts"
 /** How often the read starts again, because a compaction has replaced the snapshot. */
 const retriesMax = 10
 
-/** A failure is a defect, which the audit reports as a member that did not answer. */
-export const read = (shared: SharedLog["Service"]): Effect.Effect<Contents> =>
-  retryWhileUnavailable(shared, readOnce(shared)).pipe(
-    Effect.retry({ times: retriesMax, while: ({ _tag }) => _tag === "SharedLogTrimmed" }),
-    Effect.orDie
-  )
+/**
+ * Reads the snapshot after the entries, because a compaction moves the entries' data into a new snapshot. A
+ * failure is a defect, which the audit reports as a member that did not answer.
+ */
+export function read<E>(
+  shared: SharedLog["Service"],
+  inspectEntries: Effect.Effect<void, E>
+): Effect.Effect<Contents> {
+  const readRest = Effect.retry(retryWhileUnavailable(shared, readOnce(shared)), {
+    times: retriesMax,
+    while: ({ _tag }) => _tag === "SharedLogTrimmed"
+  })
+  return Effect.orDie(Effect.andThen(inspectEntries, readRest))
+}
 
 const readOnce = Effect.fnUntraced(function* (shared: SharedLog["Service"]) {
   const { trimmed } = yield* shared.head

@@ -1,6 +1,6 @@
 /**
- * The leader's view of a log in a database. Every entry that the log still holds is cached in memory. A write
- * goes to the database first and then to the cache (SPEC §25).
+ * The leader's view of a log in a database. An entry is cached in memory until it is applied. A write goes to
+ * the database first and then to the cache (SPEC §25).
  *
  * This class takes the place of LMDB under `LogEnvironment`, so it stores the same records as a log on disk.
  * Every cached entry is also in the database. A process reads the whole log before it writes.
@@ -11,7 +11,6 @@ import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"
 import * as Semaphore from "effect/Semaphore"
 import * as Stream from "effect/Stream"
-import * as UnpooledBytes from "../../domain/bytes/UnpooledBytes.ts"
 import {
   type SharedLogFenced,
   SharedLogInUse,
@@ -30,6 +29,7 @@ import * as HardStateRecord from "../../domain/log/HardStateRecord.ts"
 import * as SnapshotPointerRecord from "../../domain/log/SnapshotPointerRecord.ts"
 import * as Entry from "../../domain/raft/Entry.ts"
 import * as Position from "../../domain/raft/Position.ts"
+import type { Inspection } from "../../services/database-log/SharedLead.ts"
 import {
   type Head,
   idleMillis,
@@ -44,7 +44,8 @@ import * as RunningClock from "../runtime/RunningClock.ts"
 import type { LogChanges, LogTables, RecordName } from "../storage/LogEnvironment.ts"
 import * as LogPrefix from "../storage/LogPrefix.ts"
 import { retryWhileUnavailable, untilClosed } from "./CallDeadline.ts"
-import { isSameLead, isSamePosition, mayBegin } from "./Rules.ts"
+import { EntryCache } from "./EntryCache.ts"
+import { isSameLead, isSamePosition, mayBegin, newHead } from "./Rules.ts"
 
 /** The errors of opening a log in a database. */
 export type OpenFailure =
@@ -58,6 +59,8 @@ export type OpenFailure =
 export type Needs = Csprng | SharedLog
 
 const pageBytes = 4 * Limits.mebibyte
+/** A node serves during an audit, and decoding a page holds its thread. */
+const auditPageBytes = Limits.mebibyte
 
 /**
  * Makes this process the leader of the log, in a term above `ownTerm`. The database then rejects the previous
@@ -74,16 +77,21 @@ const begin = Effect.fnUntraced(function* (ownTerm: Term) {
   return { own, head: yield* retryWhileUnavailable(shared, shared.lead(own)) }
 })
 
-type Read = Effect.Effect<
-  Page,
-  SharedLogFenced | SharedLogRolledBack | SharedLogTrimmed | SharedLogUnavailable
->
+type ReadFailure = SharedLogFenced | SharedLogRolledBack | SharedLogUnavailable
+type Read = Effect.Effect<Page, ReadFailure | SharedLogTrimmed>
+
+interface Reading {
+  readonly after: Position.Position
+  readonly bytesMax: number
+  /** An entry that the database must have. The default is `after`. */
+  readonly seen?: Position.Position
+}
 
 /** A replica that lags shows an earlier lead, or a loss. So a confirmation decides whether either is true. */
 function readAsLeader(
   shared: SharedLog["Service"],
   own: Lead,
-  options: { readonly after: Position.Position; readonly bytesMax: number }
+  { after, bytesMax, seen = after }: Reading
 ): Read {
   const doubt = (): Read => {
     const cause = "a replica has answered instead of the primary"
@@ -92,13 +100,21 @@ function readAsLeader(
       operation: "read",
       cause
     })
-    return Effect.andThen(shared.confirm(own, options.after), Effect.fail(failure))
+    return Effect.andThen(shared.confirm(own, seen), Effect.fail(failure))
   }
-  const read = shared.read(options).pipe(
+  const isCurrent = ({ last, lead }: Head) => isSameLead(lead, own) && last.index >= seen.index
+  const read = shared.read({ after, bytesMax }).pipe(
     Effect.catchTag("SharedLogRolledBack", doubt),
-    Effect.flatMap((page) => (isSameLead(page.head.lead, own) ? Effect.succeed(page) : doubt()))
+    Effect.flatMap((page) => (isCurrent(page.head) ? Effect.succeed(page) : doubt()))
   )
   return retryWhileUnavailable(shared, read)
+}
+
+/** Returns the last entry of a page that was read from below the log's end. */
+function endOf({ entries }: Page): Position.Position {
+  const newest = entries.at(-1)
+  invariant(newest !== undefined, "the database returns every entry up to the log's last index")
+  return { term: newest.term, index: newest.index }
 }
 
 /** Reads all entries, and encodes them as entry records. */
@@ -108,14 +124,12 @@ const entriesOf = Effect.fnUntraced(function* (
   { last, trimmed }: Head
 ) {
   const shared = yield* SharedLog
-  const entries = new Map<LogIndex, Buffer>()
+  const entries = new EntryCache()
   let after: Position.Position = trimmed
   while (after.index < last.index) {
     const page = yield* readAsLeader(shared, own, { after, bytesMax: pageBytes })
-    for (const entry of page.entries) entries.set(entry.index, EntryRecord.encode(groupId, entry))
-    const newest = page.entries.at(-1)
-    invariant(newest !== undefined, "the database returns every entry up to the log's last index")
-    after = { term: newest.term, index: newest.index }
+    for (const entry of page.entries) entries.add(entry, EntryRecord.encode(groupId, entry))
+    after = endOf(page)
   }
   return entries
 })
@@ -140,7 +154,7 @@ export class LeaderLog {
   snapshotBytes = 0
   private readonly shared: SharedLog["Service"]
   private readonly options: Options
-  private readonly entries: Map<LogIndex, Buffer>
+  private readonly entries: EntryCache
   private readonly records: Map<string, Uint8Array>
   /** The highest index covered by any snapshot that this process has saved. */
   private keptIndex: number = Position.noIndex
@@ -150,7 +164,6 @@ export class LeaderLog {
   private readonly closing = Deferred.makeUnsafe<void>()
   /** For each append and confirmation that the database has not answered: how long it has waited. */
   private readonly waits = new Set<() => number>()
-  private bytes = 0
   private own: Lead
   private commits = 0
   private last: Position.Position
@@ -161,7 +174,7 @@ export class LeaderLog {
       readonly shared: SharedLog["Service"]
       readonly own: Lead
       readonly last: Position.Position
-      readonly entries: Map<LogIndex, Buffer>
+      readonly entries: EntryCache
       readonly records: ReadonlyMap<string, Uint8Array>
     }
   ) {
@@ -171,7 +184,6 @@ export class LeaderLog {
     this.last = opened.last
     this.entries = opened.entries
     this.records = new Map(opened.records)
-    for (const record of opened.entries.values()) this.bytes += record.length
   }
 
   /** Gives each running or later `asLeader` call one more second to finish. Run this when the node closes. */
@@ -179,6 +191,31 @@ export class LeaderLog {
 
   get lastIndex(): LogIndex {
     return this.last.index
+  }
+
+  /** Frees the data of the entries up to and including `applied`. Only `inspect` can read them afterwards. */
+  release(applied: LogIndex): void {
+    this.entries.release(applied)
+  }
+
+  /**
+   * Reads the database's entries in pages, from its own first entry, which can lie below the cache's. Skips
+   * only entries that the database has trimmed. A failure does not stop the node.
+   */
+  inspect({ through, visit }: Inspection): Effect.Effect<void, ReadFailure> {
+    return Effect.gen({ self: this }, function* () {
+      let after = newHead.trimmed
+      while (after.index < through) {
+        const reading = { after, bytesMax: auditPageBytes, seen: this.last }
+        after = yield* readAsLeader(this.shared, this.own, reading).pipe(
+          Effect.tap(({ entries }) => visit(entries.filter(({ index }) => index <= through))),
+          Effect.map(endOf),
+          Effect.catchTag("SharedLogTrimmed", ({ trimmed }) =>
+            Effect.succeed(trimmed as Position.Position)
+          )
+        )
+      }
+    })
   }
 
   /** Saves a snapshot next to the log. The entries that it covers may then be trimmed. */
@@ -277,14 +314,10 @@ export class LeaderLog {
   })
 
   readonly tables: LogTables = {
-    entry: (index) => copyOf(this.entries.get(index)),
-    entryBytes: (index) => this.entries.get(index)?.length ?? 0,
-    extent: () => {
-      const count = this.entries.size
-      if (count === 0) return undefined
-      const last = this.last.index
-      return { first: (last - count + 1) as LogIndex, last, count, bytes: this.bytes }
-    },
+    entry: (index) => this.entries.entry(index),
+    entryBytes: (index) => this.entries.entryBytes(index),
+    term: (index) => this.entries.term(index),
+    extent: () => this.entries.extent(),
     record: (name) => {
       const record = this.records.get(name)
       return record && this.adaptToOpening(name, Buffer.from(record))
@@ -343,11 +376,8 @@ export class LeaderLog {
         yield* this.append(operation, batch, at === 0 ? records : [])
       }
       if (remove === undefined) return
-      // A move can have copied entries below `remove.from`. The cache is in the order of the indexes.
-      for (const index of this.entries.keys()) {
-        if (index >= remove.until) break
-        this.forget(index)
-      }
+      // A move can have copied entries below `remove.from`.
+      this.entries.remove(remove.until)
       if (!isCoveredBySnapshot) return
       yield* this.asLeader(operation, this.shared.trim(this.own, (remove.until - 1) as LogIndex))
     })
@@ -374,12 +404,7 @@ export class LeaderLog {
     records: LogChanges["records"],
     marks: ReadonlyMap<string, Uint8Array> = new Map()
   ): Effect.Effect<void, LogWriteFailure> {
-    // The cache keeps these records until the next compaction.
-    const entryRecords = batch.map(({ index, record }) => ({
-      index,
-      record: UnpooledBytes.copyOf(record)
-    }))
-    const entries = entryRecords.map(({ index, record }) =>
+    const entries = batch.map(({ index, record }) =>
       Result.getOrThrow(EntryRecord.decode(this.options.groupId, index, record))
     )
     const recordsByName = new Map<string, Uint8Array>([...this.deferredRecords, ...marks])
@@ -394,9 +419,8 @@ export class LeaderLog {
       this.deferredRecords = new Map()
       const last = entries.at(-1)
       if (last !== undefined) this.last = { term: last.term, index: last.index }
-      for (const { index, record } of entryRecords) this.entries.set(index, record)
+      for (const [at, entry] of entries.entries()) this.entries.add(entry, batch[at]!.record)
       for (const [name, record] of recordsByName) this.records.set(name, record)
-      this.bytes += bytesOf(entryRecords)
     })
   }
 
@@ -411,11 +435,6 @@ export class LeaderLog {
       Result.getOrThrow(HardStateRecord.decode(this.options.groupId, bytes))
     )
     return before?.term !== now?.term || before?.vote !== now?.vote
-  }
-
-  private forget(index: LogIndex): void {
-    this.bytes -= this.entries.get(index)?.length ?? 0
-    this.entries.delete(index)
   }
 }
 
@@ -446,8 +465,6 @@ function batchesOf({ entries, records }: LogChanges): ReadonlyArray<LogChanges["
   }
   return [...batches, entries.slice(from)]
 }
-
-const copyOf = (bytes: Buffer | undefined): Buffer | undefined => bytes && Buffer.from(bytes)
 
 /** Refuses a move's destination before the move fences the process that uses it. */
 export const requireUnused: Effect.Effect<void, SharedLogInUse | SharedLogUnavailable, SharedLog> =
@@ -481,7 +498,7 @@ export const beginAfter = Effect.fnUntraced(function* (
     shared,
     own,
     last: after,
-    entries: new Map(),
+    entries: new EntryCache(),
     records: new Map()
   })
 })

@@ -17,6 +17,7 @@ import * as Semaphore from "effect/Semaphore"
 import { LogMoveRefused } from "../../domain/database-log/Errors.ts"
 import { NodeStopped } from "../../domain/engine/Errors.ts"
 import type { GroupId, LogIndex } from "../../domain/Ids.ts"
+import * as Limits from "../../domain/Limits.ts"
 import { LogWriteFailure } from "../../domain/log/Errors.ts"
 import * as Membership from "../../domain/raft/Membership.ts"
 import * as Position from "../../domain/raft/Position.ts"
@@ -25,13 +26,14 @@ import * as FormatVersion from "../../domain/state/FormatVersion.ts"
 import { LogMove } from "../../services/database-log/LogMove.ts"
 import type { SharedLog } from "../../services/database-log/SharedLog.ts"
 import { SharedSealing } from "../../services/database-log/SharedSealing.ts"
+import { AppliedState } from "../../services/engine/AppliedState.ts"
 import { LogCompaction } from "../../services/engine/LogCompaction.ts"
 import { RaftEngine } from "../../services/engine/RaftEngine.ts"
 import { Sidecar } from "../../services/engine/Sidecar.ts"
 import type { LocalStore } from "../../services/storage/LocalStore.ts"
 import { RaftLogStore } from "../../services/storage/RaftLogStore.ts"
 import { StateStore } from "../../services/storage/StateStore.ts"
-import type { LogTables, RecordName } from "../storage/LogEnvironment.ts"
+import type { LogChanges, LogTables, RecordName } from "../storage/LogEnvironment.ts"
 import * as LogPrefix from "../storage/LogPrefix.ts"
 import * as BegunMove from "./BegunMove.ts"
 import * as LeaderLog from "./LeaderLog.ts"
@@ -39,15 +41,23 @@ import type { MovableLog } from "./MovableLog.ts"
 import * as SharedLeadLive from "./SharedLeadLive.ts"
 import * as Snapshot from "./Snapshot.ts"
 
-type Needs = LeaderLog.Needs | LocalStore | LogCompaction | SharedLog | Snapshot.Needs | Sidecar
+type Needs =
+  | AppliedState
+  | LeaderLog.Needs
+  | LocalStore
+  | LogCompaction
+  | SharedLog
+  | Snapshot.Needs
+  | Sidecar
 
 interface Options {
   readonly groupId: GroupId
   readonly movable: MovableLog
 }
 
-/** The number of entries copied per commit while the node keeps running. */
+/** The most entries that one commit copies. A portion also ends once it has `portionBytes`. */
 const portionCount = 500
+const portionBytes = 8 * Limits.mebibyte
 /** Once at most this many entries are left to copy, the move pauses writes and copies them. */
 const restCount = 100
 /** If compaction removes entries before they are copied, the move restarts, up to this many times. */
@@ -68,19 +78,23 @@ const refuse = (reason: LogMoveRefused["reason"]) => Effect.fail(new LogMoveRefu
 /** Copies the directory's entries up to and including `through`. */
 const copy = (source: LogTables, log: LeaderLog.LeaderLog, through: LogIndex) =>
   Effect.gen(function* () {
+    const applied = yield* AppliedState
     while (log.lastIndex < through) {
-      const from = Position.after(log.lastIndex)
-      const count = Math.min(portionCount, through - log.lastIndex)
-      const entries = Array.from({ length: count }, (_, at) => {
-        const index = Position.plus(from, at)
-        return { index, record: source.entry(index) }
-      })
-      const copies = entries.flatMap(({ index, record }) =>
-        record === undefined ? [] : [{ index, record: Buffer.from(record) }]
-      )
-      if (copies.length < count) return yield* refuse("overtaken")
-      const changes = LogPrefix.changesOf("copy the log", undefined, [])
-      yield* log.tables.commit({ ...changes, entries: copies })
+      const last = Position.smaller(through, Position.plus(log.lastIndex, portionCount))
+      const entries: Array<LogChanges["entries"][number]> = []
+      let bytes = 0
+      for (
+        let index = Position.after(log.lastIndex);
+        index <= last && bytes < portionBytes;
+        index++
+      ) {
+        const record = source.entry(index)
+        if (record === undefined) return yield* refuse("overtaken")
+        entries.push({ index, record: Buffer.from(record) })
+        bytes += record.length
+      }
+      yield* log.tables.commit({ ...LogPrefix.changesOf("copy the log", undefined, []), entries })
+      log.release(applied.position.index)
     }
   })
 
@@ -178,7 +192,7 @@ const make = Effect.fnUntraced(function* ({ groupId, movable }: Options) {
     const finishMove = Effect.gen(function* (): Effect.fn.Return<
       Result.Result<LogIndex, unknown>,
       LogWriteFailure,
-      SharedLog
+      AppliedState | SharedLog
     > {
       const rest = copyRest(movable.own, log, lastIndex())
       const copyResult = yield* Effect.result(Effect.timeout(rest, restMillisMax))

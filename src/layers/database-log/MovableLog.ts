@@ -12,7 +12,7 @@ import type { GroupId, LogIndex, StateGeneration } from "../../domain/Ids.ts"
 import { invariant } from "../../domain/Invariant.ts"
 import { LogWriteFailure } from "../../domain/log/Errors.ts"
 import * as Position from "../../domain/raft/Position.ts"
-import type { SharedLead } from "../../services/database-log/SharedLead.ts"
+import type { Inspection, SharedLead } from "../../services/database-log/SharedLead.ts"
 import type { SharedLog } from "../../services/database-log/SharedLog.ts"
 import type { LocalStore } from "../../services/storage/LocalStore.ts"
 import type { LogChanges, LogTables } from "../storage/LogEnvironment.ts"
@@ -67,6 +67,7 @@ export class MovableLog {
     return {
       entry: (index) => current().entry(index),
       entryBytes: (index) => current().entryBytes(index),
+      term: (index) => current().term?.(index),
       extent: () => current().extent(),
       record: (name) => (isNote(name) ? tables : current()).record(name),
       commit: (changes) => this.betweenCommits(Effect.suspend(() => this.commit(changes))),
@@ -96,7 +97,8 @@ export class MovableLog {
         Effect.suspend(() => this.destination?.lead.keep(snapshot) ?? Effect.void),
       snapshotBytes: () => this.destination?.lead.snapshotBytes(),
       waitMillis: () => this.destination?.lead.waitMillis() ?? 0,
-      contents: Effect.provideContext(this.contents(), context),
+      release: (applied) => this.destination?.lead.release(applied),
+      contents: (inspection) => Effect.provideContext(this.contents(inspection), context),
       failed: Effect.flatMap(
         Deferred.await(this.whenMoved),
         ({ lead }): Effect.Effect<never, LogWriteFailure> => lead.failed
@@ -104,18 +106,20 @@ export class MovableLog {
       giveUp: Effect.suspend(() => this.destination?.lead.giveUp ?? Effect.void)
     }))
 
-  private contents(): Effect.Effect<
+  private contents(
+    inspection: Inspection
+  ): Effect.Effect<
     DatabaseAudit.Contents | DatabaseAudit.BegunMove | undefined,
     never,
     LocalStore | SharedLog
   > {
     return Effect.gen({ self: this }, function* () {
-      if (this.destination !== undefined) return yield* this.destination.lead.contents
+      if (this.destination !== undefined) return yield* this.destination.lead.contents(inspection)
       const begunMove = yield* Effect.orDie(BegunMove.read)
       // A move that has just emptied the record `moving` looks abandoned. It holds back commits until it
       // has switched to the database.
       const destination = yield* this.betweenCommits(Effect.sync(() => this.destination))
-      return destination === undefined ? begunMove : yield* destination.lead.contents
+      return destination === undefined ? begunMove : yield* destination.lead.contents(inspection)
     })
   }
 

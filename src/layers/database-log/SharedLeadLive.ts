@@ -18,6 +18,7 @@ import * as Contents from "./Contents.ts"
 import type { LeaderLog } from "./LeaderLog.ts"
 
 export const make = Effect.fnUntraced(function* (log: LeaderLog) {
+  const shared = yield* SharedLog
   const demand = Latch.makeUnsafe(false)
   let next = Deferred.makeUnsafe<void, NodeStopped>()
   let current = next
@@ -52,7 +53,8 @@ export const make = Effect.fnUntraced(function* (log: LeaderLog) {
     keep: (snapshot) => Effect.flatMap(snapshot, (value) => log.keep(value)),
     snapshotBytes: () => log.snapshotBytes,
     waitMillis: () => log.waitMillis(),
-    contents: Contents.read(yield* SharedLog),
+    release: (applied) => log.release(applied),
+    contents: (inspection) => Contents.read(shared, log.inspect(inspection)),
     failed: Deferred.await(log.failure),
     giveUp: log.giveUp
   })

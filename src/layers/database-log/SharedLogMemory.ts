@@ -7,6 +7,7 @@
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Stream from "effect/Stream"
+import * as UnpooledBytes from "../../domain/bytes/UnpooledBytes.ts"
 import {
   type SharedLogFenced,
   SharedLogInUse,
@@ -180,7 +181,9 @@ function applyAppend(log: string, stored: StoredLog, append: Append, last: Posit
     ...stored,
     head: { ...stored.head, last },
     commits: append.commit,
-    entries: stored.entries.with(append.entries),
+    entries: stored.entries.with(
+      append.entries.map((entry) => ({ ...entry, data: UnpooledBytes.copyOf(entry.data) }))
+    ),
     records
   }
 }

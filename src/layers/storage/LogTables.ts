@@ -5,7 +5,7 @@
  */
 
 import type * as Effect from "effect/Effect"
-import type { LogIndex } from "../../domain/Ids.ts"
+import type { LogIndex, Term } from "../../domain/Ids.ts"
 import type * as Note from "../../domain/log/Note.ts"
 
 /**
@@ -46,6 +46,8 @@ export interface LogTables {
   readonly entry: (index: LogIndex) => Uint8Array | undefined
   /** Returns about how many bytes an entry takes, or 0 if it is missing. Never throws. */
   readonly entryBytes: (index: LogIndex) => number
+  /** Returns an entry's term without its record. Only a backend that can free records needs this. */
+  readonly term?: (index: LogIndex) => Term | undefined
   /** Returns the first index, the last index and the entry count, or `undefined` if no entry is stored. */
   readonly extent: () =>
     | {

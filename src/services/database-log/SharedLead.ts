@@ -9,8 +9,16 @@ import * as Context from "effect/Context"
 import type * as Effect from "effect/Effect"
 import type { BegunMove, Contents } from "../../domain/audit/DatabaseAudit.ts"
 import type { NodeStopped } from "../../domain/engine/Errors.ts"
+import type { LogIndex } from "../../domain/Ids.ts"
 import type { LogWriteFailure } from "../../domain/log/Errors.ts"
+import type { Entry } from "../../domain/raft/Entry.ts"
 import type { Snapshot } from "./SharedLog.ts"
+
+/** Receives the entries that the database holds up to and including `through`, in order, a page at a time. */
+export interface Inspection {
+  readonly through: LogIndex
+  readonly visit: (entries: ReadonlyArray<Entry>) => Effect.Effect<void>
+}
 
 export class SharedLead extends Context.Service<
   SharedLead,
@@ -32,11 +40,13 @@ export class SharedLead extends Context.Service<
     readonly snapshotBytes: () => number | undefined
     /** How long the oldest unanswered append or confirmation has waited for the database, or 0. */
     readonly waitMillis: () => number
+    /** Frees the data of the entries up to and including `applied`, if the log is in the database. */
+    readonly release: (applied: LogIndex) => void
     /**
-     * Reads what the database holds of the log. While the log has not moved there, returns what became of a
-     * begun move, or `undefined` if there is none.
+     * Reads what the database holds of the log. While the log has not moved there, inspects no entry, and
+     * returns what became of a begun move, or `undefined` if there is none.
      */
-    readonly contents: Effect.Effect<Contents | BegunMove | undefined>
+    readonly contents: (inspection: Inspection) => Effect.Effect<Contents | BegunMove | undefined>
     /** Fails when another process takes over or the database loses part of the log. The node then stops. */
     readonly failed: Effect.Effect<never, LogWriteFailure>
     /** Stops waiting for an unresponsive database. Run this at shutdown, so that no write delays the exit. */

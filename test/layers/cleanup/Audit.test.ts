@@ -108,9 +108,10 @@ describe("the audit of a member", () => {
       const { cutoverIndex } = yield* cutOver
       yield* (yield* StateStore).flush
       yield* (yield* RaftLogStore).compact({ through: cutoverIndex, cutover: cutoverIndex })
-      const auditOf = (contents: Effect.Success<SharedLead["Service"]["contents"]>) =>
+      const auditOf = (contents: Effect.Success<ReturnType<SharedLead["Service"]["contents"]>>) =>
         Effect.provideService(audit, SharedLead, {
-          contents: Effect.succeed(contents)
+          snapshotBytes: () => (typeof contents === "object" ? 0 : undefined),
+          contents: (_) => Effect.succeed(contents)
         } as SharedLead["Service"])
       const clean = { firstIndex: 1_000 as LogIndex, snapshot: undefined, leftoverPieceCount: 0 }
       const cases = [

@@ -6,7 +6,7 @@ import { readFileSync } from "node:fs"
 import { join } from "node:path"
 
 export interface Bug {
-  /** A file in `src/layers/database-log`. */
+  /** A path from `src/layers/database-log`. */
   readonly file: string
   /** Occurs exactly once in that file. */
   readonly text: string
@@ -95,6 +95,31 @@ export const all: Readonly<Record<string, Bug>> = {
     instead: "",
     noticedBy:
       "moves to a database under `sealing: required` only after the cutover, and without its plaintext entries"
+  },
+  countsFreedEntryAsSealed: {
+    file: "../cleanup/AuditLive.ts",
+    text: "stored.add(entry)",
+    instead:
+      "entry.index > state.applied.index ? stored.add(entry) : stored.sealedUnder(state.sidecar.active.raft)",
+    noticedBy: "counts each plaintext entry that the node has freed"
+  },
+  auditIgnoresOutage: {
+    file: "Contents.ts",
+    text: "Effect.andThen(inspectEntries, readRest)",
+    instead: "Effect.andThen(Effect.ignore(inspectEntries), readRest)",
+    noticedBy: "has no result after a long outage, and the node serves on"
+  },
+  auditEndsAtCompaction: {
+    file: "LeaderLog.ts",
+    text: "trimmed as Position.Position",
+    instead: "this.last",
+    noticedBy: "counts what a compaction leaves, and reports its snapshot"
+  },
+  auditReadsSnapshotFirst: {
+    file: "Contents.ts",
+    text: "Effect.andThen(inspectEntries, readRest)",
+    instead: "Effect.tap(readRest, inspectEntries)",
+    noticedBy: "counts what a compaction leaves, and reports its snapshot"
   }
 }
 

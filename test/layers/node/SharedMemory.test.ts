@@ -1,14 +1,22 @@
-/** The memory of a node whose log is in a database follows its data, not its writes. */
+/** The memory of a node whose log is in a database never follows its writes. */
 import { setFlagsFromString } from "node:v8"
 import { runInNewContext } from "node:vm"
-import { expect, it } from "@effect/vitest"
+import { describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Logger from "effect/Logger"
 import * as TestClock from "effect/testing/TestClock"
+import * as TemporaryDirectory from "../../../scripts/processes/TemporaryDirectory.ts"
 import { mebibyte } from "../../../src/domain/Limits.ts"
-import { Kv } from "../../../src/index.ts"
-import { MemoryDatabase, SharedLogMemory, SharedNode } from "../../../src/shared.ts"
+import { Kv, NodeName } from "../../../src/index.ts"
+import { SharedLog } from "../../../src/services/database-log/SharedLog.ts"
+import {
+  LogMove,
+  MemoryDatabase,
+  MovableNode,
+  SharedLogMemory,
+  SharedNode
+} from "../../../src/shared.ts"
 import { kek } from "../../support/MemoryNode.ts"
 
 setFlagsFromString("--expose-gc")
@@ -65,3 +73,47 @@ it.effect("small entries and rows keep no block of Node's buffer pool", () =>
     expect(yield* growthOf(putSmall("second"))).toBeLessThan((count * Buffer.poolSize) / 4)
   }).pipe(onNode())
 )
+
+describe("a node with a directory frees the entries that it has applied", () => {
+  const entryCount = 64
+  const options = { beginSealed: false, settings: { compactionBytes: 1024 * mebibyte } } as const
+  const fill = Effect.replicateEffect(Kv.put("a", Buffer.alloc(mebibyte)), entryCount, {
+    discard: true
+  })
+
+  /** The database is in this process too. So the test subtracts its entries. */
+  const setUp = Effect.gen(function* () {
+    const database = new MemoryDatabase()
+    const shared = yield* Effect.provide(SharedLog, SharedLogMemory.layer({ database, log: "log" }))
+    const directory = yield* TemporaryDirectory.make("memory")
+    const before = yield* bufferBytes
+    const expectFreed = Effect.gen(function* () {
+      yield* Kv.put("a", "small")
+      const { last, trimmed } = database.read("log").head
+      expect(last.index - trimmed.index).toBeGreaterThan(entryCount)
+      const ownBytes = (yield* bufferBytes) - before - entryCount * mebibyte
+      expect(ownBytes).toBeLessThan((entryCount * mebibyte) / 2)
+    })
+    const below = [Layer.succeed(SharedLog, shared), kek(), Logger.layer([])] as const
+    return { below, directory, expectFreed }
+  })
+
+  it.live("after a write, and after the replay of an opening", () =>
+    Effect.gen(function* () {
+      const { below, directory, expectFreed } = yield* setUp
+      const open = (path: string) =>
+        Effect.provide(Layer.provide(SharedNode.layerKv({ ...options, directory: path }), below))
+      yield* open(directory)(Effect.andThen(fill, expectFreed))
+      yield* open(yield* TemporaryDirectory.make("memory"))(expectFreed)
+    })
+  )
+
+  it.live("after a move", () =>
+    Effect.gen(function* () {
+      const { below, directory, expectFreed } = yield* setUp
+      const node = MovableNode.layerKv({ ...options, directory, nodeName: NodeName.make("n1") })
+      const move = LogMove.use((service) => service.move)
+      yield* Effect.provide(Effect.all([fill, move, expectFreed]), Layer.provide(node, below))
+    })
+  )
+})

@@ -6,14 +6,18 @@ import * as Option from "effect/Option"
 import * as References from "effect/References"
 import * as Result from "effect/Result"
 import type * as Scope from "effect/Scope"
+import * as Stream from "effect/Stream"
 import * as TemporaryDirectory from "../../../scripts/processes/TemporaryDirectory.ts"
+import { SharedLogUnavailable } from "../../../src/domain/database-log/Errors.ts"
 import { KeyEncryptionKey } from "../../../src/domain/encryption/DataKey.ts"
 import * as SnapshotFile from "../../../src/domain/snapshot/SnapshotFile.ts"
 import { EncryptionAdmin, NodeName } from "../../../src/index.ts"
 import type { StoredLog } from "../../../src/layers/database-log/MemoryDatabase.ts"
 import * as KekProviderNone from "../../../src/layers/encryption/KekProviderNone.ts"
+import { OwnNode } from "../../../src/layers/node/OwnNode.ts"
 import { LevelLimit } from "../../../src/services/administration/LevelLimit.ts"
 import { KeyRetirement } from "../../../src/services/cleanup/KeyRetirement.ts"
+import { SharedLog } from "../../../src/services/database-log/SharedLog.ts"
 import type { KekProvider } from "../../../src/services/encryption/KekProvider.ts"
 import {
   LogMove,
@@ -305,6 +309,106 @@ describe("if the database's operator replaces the rows of an encrypted log, a no
       }
     }
   )
+})
+
+describe("the audit of a log in a database", () => {
+  const count = 30
+  const options = { beginSealed: false, settings: { compactionBytes: 2 ** 30 } } as const
+  /** The entries take three pages of the audit. */
+  const fill = Effect.andThen(
+    Effect.replicateEffect(put(name, "x".repeat(100_000)), count),
+    encrypt
+  )
+  const audit = OwnNode.use(({ connect }) =>
+    Effect.scoped(Effect.flatMap(connect, (rpc) => rpc.ClusterAudit()))
+  ).pipe(Effect.map(({ members }) => members[0]!))
+  const clearCount = Effect.map(audit, (member) => member.audit?.entries.clearCount)
+  const logOf = (database: MemoryDatabase) =>
+    Effect.runSync(Effect.provide(SharedLog, SharedLogMemory.layer({ database, log })))
+
+  type Read = SharedLog["Service"]["read"]
+  /** Fills a node, and audits it. From the audit's second page on, `readLater` answers. */
+  const auditWith = (database: Database, readLater: Read, patienceMillis?: number) => {
+    const shared = logOf(database)
+    let readCount = Number.NEGATIVE_INFINITY
+    const read: Read = (page) =>
+      Effect.suspend(() => (readCount++ < 1 ? shared.read : readLater)(page))
+    const node = Layer.provide(SharedNode.layerKv(options), [
+      Layer.succeed(SharedLog, { ...shared, read, patienceMillis }),
+      kek()
+    ])
+    return Effect.gen(function* () {
+      yield* fill
+      readCount = 0
+      return yield* Effect.tap(audit, write)
+    }).pipe(Effect.provide(node))
+  }
+  const outage = Effect.fail(new SharedLogUnavailable({ log, operation: "read", cause: "down" }))
+
+  /** Acts like a compaction that saves a plaintext snapshot. */
+  const compactThrough = Effect.fnUntraced(function* (database: Database, index: number) {
+    const { entries, head } = database.read(log)
+    const at = entries.at(index as never)!
+    const shared = logOf(database)
+    const bytes = Stream.succeed(Buffer.from(name))
+    yield* Effect.orDie(shared.saveSnapshot(head.lead, { at, bytes }))
+    yield* Effect.orDie(shared.trim(head.lead, at.index))
+  })
+
+  scenario("counts each plaintext entry that the node has freed", function* (database) {
+    assert.strictEqual(
+      yield* Effect.provide(Effect.andThen(fill, clearCount), database.open(options)),
+      count
+    )
+    assert.strictEqual(yield* Effect.provide(clearCount, database.open(options)), count)
+  })
+
+  scenario("counts each entry once, before, during and after a move", function* (database) {
+    const directory = yield* TemporaryDirectory.make("audit")
+    const counts = Effect.all([
+      Effect.andThen(fill, clearCount),
+      Effect.zipWith(clearCount, move, (during) => during, { concurrent: true }),
+      Effect.andThen(write, clearCount)
+    ])
+    const node = database.openMovable({ ...options, directory })
+    assert.deepStrictEqual(yield* Effect.provide(counts, node), [count, count, count])
+  })
+
+  scenario("goes on after a short outage, and after a replica that lags", function* (database) {
+    const replica = new MemoryDatabase()
+    const lagging: Read = (page) => {
+      const stored = database.read(log)
+      const head = { ...stored.head, last: page.after }
+      replica.write(log, { ...stored, head })
+      return Effect.map(logOf(replica).read(page), (answer) => ({ ...answer, entries: [] }))
+    }
+    const faults: Array<Read> = [() => outage, lagging]
+    const member = yield* auditWith(database, (page) =>
+      (faults.pop() ?? logOf(database).read)(page)
+    )
+    assert.deepStrictEqual([faults, member.audit?.entries.clearCount], [[], count])
+  })
+
+  scenario("has no result after a long outage, and the node serves on", function* (database) {
+    const member = yield* auditWith(database, () => outage, 1)
+    assert.isUndefined(member.audit)
+    assert.include(member.unanswered?.message, "SharedLogUnavailable")
+  })
+
+  scenario("counts what a compaction leaves, and reports its snapshot", function* (database) {
+    const trimmedCount = 5
+    let isCompacted = false
+    const member = yield* auditWith(
+      database,
+      Effect.fnUntraced(function* (page) {
+        if (!isCompacted) yield* compactThrough(database, page.after.index + trimmedCount)
+        isCompacted = true
+        return yield* logOf(database).read(page)
+      })
+    )
+    assert.strictEqual(member.audit?.entries.clearCount, count - trimmedCount)
+    assert.strictEqual(member.audit?.database?.snapshot, "plaintext")
+  })
 })
 
 describe("a node that opens a shared log with the option `sealing`", () => {
