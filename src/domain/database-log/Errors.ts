@@ -154,7 +154,7 @@ export class SeatLost extends ReadableError.Tagged("SeatLost")<{
   override get message(): string {
     return this.offer === undefined
       ? "another process has taken the log's seat"
-      : `a standby has taken the log's seat, because this instance's cache is ${this.offer.isDamaged ? "damaged" : "full"}; check its disk`
+      : `a standby has taken the log's seat, because this instance's cache is ${this.offer.isDamaged ? "damaged or stuck" : "full"}; check its disk`
   }
 }
 

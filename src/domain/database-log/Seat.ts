@@ -23,7 +23,16 @@ export const holderBytes = 16
 
 const Entry = Schema.Struct({ term: Term, index: LogIndex })
 
-/** A holder with a full or damaged cache offers its seat to a standby whose disk has `freeBytesMin`. */
+/**
+ * Whether a holder's disk hangs, given how long one write to its cache has waited. A load, the database or
+ * the KEK can stop the holder's progress too, but none of them lengthens that wait.
+ */
+export const isStuck = (writeWaitMillis = 0): boolean => writeWaitMillis >= lifetimeMillis
+
+/**
+ * A holder with a full or damaged cache offers its seat to a standby whose disk has `freeBytesMin`. A stuck
+ * cache counts as damaged.
+ */
 const Offer = Schema.Struct({ isDamaged: Schema.Boolean, freeBytesMin: Schema.Int })
 export type Offer = typeof Offer.Type
 

@@ -6,7 +6,7 @@
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import { StandbyUnfit } from "../../domain/database-log/Errors.ts"
-import type * as Seat from "../../domain/database-log/Seat.ts"
+import * as Seat from "../../domain/database-log/Seat.ts"
 import { ampleBytesOf } from "../../domain/engine/SpaceBudget.ts"
 import { type Incarnation, NodeName } from "../../domain/Ids.ts"
 import { LevelLimit } from "../../services/administration/LevelLimit.ts"
@@ -16,8 +16,16 @@ import { Sidecar } from "../../services/engine/Sidecar.ts"
 import { DamageMark } from "../../services/integrity/DamageMark.ts"
 import { NodeConfig } from "../../services/node/NodeConfig.ts"
 import { FreeSpace } from "../../services/storage/FreeSpace.ts"
+import { StateStore } from "../../services/storage/StateStore.ts"
 
-export type Needs = AppliedState | DamageMark | FreeSpace | Keystore | NodeConfig | Sidecar
+export type Needs =
+  | AppliedState
+  | DamageMark
+  | FreeSpace
+  | Keystore
+  | NodeConfig
+  | Sidecar
+  | StateStore
 
 /** Returns the effect that gives the holder's current notice. Its probe follows the log's KEKs. */
 export function of(node: Context.Context<Needs>): Effect.Effect<Seat.Notice> {
@@ -43,7 +51,9 @@ export function of(node: Context.Context<Needs>): Effect.Effect<Seat.Notice> {
 function offerOf(node: Context.Context<Needs>): Seat.Offer | undefined {
   const { fileBytes = () => 0, freeBytes, isLow } = Context.get(node, FreeSpace)
   const ampleBytes = ampleBytesOf(Context.get(node, NodeConfig))
-  const isDamaged = Context.get(node, DamageMark).current() !== undefined
+  const isDamaged =
+    Context.get(node, DamageMark).current() !== undefined ||
+    Seat.isStuck(Context.get(node, StateStore).writeWaitMillis?.())
   // `isLow` alone also holds during a burst of large requests.
   if (!isDamaged && !(isLow() && freeBytes() < ampleBytes)) return undefined
   return { isDamaged, freeBytesMin: Math.ceil(fileBytes() + ampleBytes) }

@@ -20,6 +20,7 @@ import * as Note from "../../domain/log/Note.ts"
 import * as Position from "../../domain/raft/Position.ts"
 import { SettingRefused } from "../../domain/SettingRefused.ts"
 import { movedFormat } from "../../domain/state/Errors.ts"
+import { CacheWatch } from "../../services/database-log/CacheWatch.ts"
 import { SharedLead } from "../../services/database-log/SharedLead.ts"
 import { SharedLog, type Snapshot } from "../../services/database-log/SharedLog.ts"
 import { SharedSealing } from "../../services/database-log/SharedSealing.ts"
@@ -145,6 +146,8 @@ const open = Effect.fnUntraced(function* (groupId: GroupId) {
       "a directory without a log, but this directory already has its own log. Choose an empty directory, or open this directory with MovableNode"
     return yield* new SettingRefused({ setting: "directory", reason: "invalid", expected })
   }
+  const watch = yield* CacheWatch
+  watch(yield* StateStore)
   const generation = () => local.snapshotPointer().generation
   const isOfDirectory = yield* makeIsOfDirectory(groupId, local)
   const log = yield* LeaderLog.open({ groupId, generation, isOfDirectory })

@@ -20,6 +20,7 @@ import {
 } from "../../domain/database-log/Errors.ts"
 import * as Seat from "../../domain/database-log/Seat.ts"
 import type { Position } from "../../domain/raft/Position.ts"
+import { CacheWatch, type Watched } from "../../services/database-log/CacheWatch.ts"
 import type { SeatStore } from "../../services/database-log/SeatStore.ts"
 import { SharedLead } from "../../services/database-log/SharedLead.ts"
 import { SharedLog } from "../../services/database-log/SharedLog.ts"
@@ -148,7 +149,15 @@ const hold = Effect.fnUntraced(function* <A, C, E>(
     Effect.provide(Standby.awaitSeat(instance, turn, onFit), Layer.fresh(keystore))
   )
   yield* TelemetryLive.log({ _tag: "SeatTaken" })
-  let ofNode: Effect.Effect<Seat.Notice> = Effect.succeed({})
+  let cache: Watched | undefined
+  // A standby takes no offer from an opening, which has no level. So a stuck opening stops beating.
+  let ofNode: Effect.Effect<Seat.Notice> = Effect.gen(function* () {
+    while (Seat.isStuck(cache?.writeWaitMillis?.())) {
+      instance.wasDamaged = true
+      yield* Effect.sleep(Seat.beatMillis)
+    }
+    return {}
+  })
   let offer: Seat.Offer | undefined
   const notice = Effect.gen(function* () {
     const fields = yield* ofNode
@@ -160,7 +169,13 @@ const hold = Effect.fnUntraced(function* <A, C, E>(
   const ousted = Effect.flatMap(Fiber.join(beats), () => Effect.fail(new SeatLost({ offer })))
   // The previous holder closes at its next beat. It can then finish its requests, and free a shared address.
   if (wasOffered) yield* Effect.sleep(2 * Seat.beatMillis)
-  const opening = Layer.build(Layer.provide(layer, Layer.succeed(SharedLog, instance.witness.log)))
+  const opening = layer.pipe(
+    Layer.provide(Layer.succeed(SharedLog, instance.witness.log)),
+    Layer.build,
+    Effect.provideService(CacheWatch, (store) => {
+      cache = store
+    })
+  )
   const node = yield* Effect.raceFirst(opening, ousted)
   const own: Context.Context<NodeServices> = node
   if (Context.get(own, NodeStatus).read().halted === undefined) {

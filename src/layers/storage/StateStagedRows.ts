@@ -34,6 +34,8 @@ export interface Options {
    */
   readonly broken: Deferred.Deferred<never, StateWriteFailure>
   readonly space: Pick<FreeSpace["Service"], "reserve" | "release">
+  /** Reads `RunningClock`. */
+  readonly nowMillis: () => number
 }
 
 export class StagedRows {
@@ -47,6 +49,8 @@ export class StagedRows {
   private writingRows: ReadonlyArray<StoredChange> = []
   /** The write in progress. The promise resolves to the write's failure, if any, and never rejects. */
   private writing: Promise<StateWriteFailure | undefined> = Promise.resolve(undefined)
+  /** When LMDB received the write in progress. */
+  private sentAtMillis: number | undefined = undefined
   private state: "open" | "complete" = "open"
 
   constructor(options: Options) {
@@ -55,6 +59,11 @@ export class StagedRows {
 
   get isComplete(): boolean {
     return this.state === "complete"
+  }
+
+  /** How long the write in progress has waited for the disk, or 0. */
+  get waitMillis(): number {
+    return this.sentAtMillis === undefined ? 0 : this.options.nowMillis() - this.sentAtMillis
   }
 
   write(rows: ReadonlyArray<StagedRow>): Effect.Effect<void, SpaceLow | StateWriteFailure> {
@@ -102,7 +111,11 @@ export class StagedRows {
         const spaceLow = reserve(bytes, 0, this.isFreeing)
         if (spaceLow !== undefined) return Effect.fail(spaceLow)
         this.batch = new Changes()
-        this.writing = this.put(batch).finally(() => release(bytes))
+        this.writing = this.put(batch).finally(() => {
+          this.sentAtMillis = undefined
+          release(bytes)
+        })
+        this.sentAtMillis = this.options.nowMillis()
         return Effect.void
       })
     )

@@ -45,6 +45,8 @@ export interface Options {
   readonly shortage?: FreeSpace["Service"]["shortage"] | undefined
   /** Called after a write that has set `hasSurplusRows`. */
   readonly onSurplusRows: () => void
+  /** Reads `RunningClock`, so that a busy or paused process is not mistaken for a disk that hangs. */
+  readonly nowMillis: () => number
 }
 
 /**
@@ -78,7 +80,10 @@ export class WriteBehind {
   private writingRows: ReadonlyArray<StoredChange> = []
   /** The most rows that these tables may have after the write in progress. */
   private rowCountsMax: ReadonlyArray<readonly [StoredTable, number]> = []
+  /** When LMDB received the write in progress. */
+  private sentAtMillis: number | undefined = undefined
   private waiting = new Changes()
+  private readonly nowMillis: () => number
   private readonly rowCountOf: Target["rowCountOf"]
   private readonly onSurplusRows: () => void
   private readonly databases: Databases
@@ -96,10 +101,12 @@ export class WriteBehind {
   /** Called after every LMDB transaction, whether it succeeded or failed. */
   private listeners: Array<() => void> = []
 
-  constructor(target: Target, { broken, onSurplusRows, shortage, waitingBytesMax }: Options) {
+  constructor(target: Target, options: Options) {
+    const { broken, nowMillis, onSurplusRows, shortage, waitingBytesMax } = options
     const { databases, file } = target
     this.rowCountOf = (table) => target.rowCountOf(table)
     this.onSurplusRows = onSurplusRows
+    this.nowMillis = nowMillis
     this.databases = databases
     this.file = file
     this.broken = broken
@@ -112,6 +119,11 @@ export class WriteBehind {
   /** Returns the changes that are not durable yet, newest first. */
   pending(): ReadonlyArray<Changes> {
     return this.writing === undefined ? [this.waiting] : [this.waiting, this.writing]
+  }
+
+  /** How long the write in progress has waited for the disk, or 0. */
+  get waitMillis(): number {
+    return this.sentAtMillis === undefined ? 0 : this.nowMillis() - this.sentAtMillis
   }
 
   assertWhole(): void {
@@ -240,6 +252,7 @@ export class WriteBehind {
       return this.fail(cause)
     }
     observeLater(this.databases.applied)
+    this.sentAtMillis = this.nowMillis()
     Promise.all(promises).then(
       () => this.onWritten(),
       (error) => causeOf(error).then((cause) => this.fail(cause))
@@ -247,6 +260,7 @@ export class WriteBehind {
   }
 
   private onWritten(): void {
+    this.sentAtMillis = undefined
     try {
       this.verifyRowCounts()
     } catch (cause) {
@@ -271,6 +285,7 @@ export class WriteBehind {
    * from the log at its next start.
    */
   private fail(cause: unknown): void {
+    this.sentAtMillis = undefined
     this.failure ??= new StateWriteFailure({ operation: "commit", cause })
     Deferred.doneUnsafe(this.broken, Exit.fail(this.failure))
     this.notifyListeners()

@@ -125,6 +125,8 @@ export class StateStore extends Context.Service<
     readonly room: Effect.Effect<void, StateWriteFailure>
     /** Returns when everything committed before the call is durable. */
     readonly flush: Effect.Effect<void, StateWriteFailure>
+    /** How long the oldest write in progress has waited for the disk, or 0. Includes staged states. */
+    readonly writeWaitMillis?: () => number
     /**
      * Opens a read-only view of the durable state, valid until the scope closes. Later commits and installed
      * snapshots do not change the view. An open view uses disk space, because the database must keep the old

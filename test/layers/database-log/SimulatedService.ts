@@ -20,11 +20,13 @@ import * as KeystoreLive from "../../../src/layers/encryption/KeystoreLive.ts"
 import * as CsprngNode from "../../../src/layers/node/CsprngNode.ts"
 import * as DatabaseNode from "../../../src/layers/node/DatabaseNode.ts"
 import * as Node from "../../../src/layers/node/Node.ts"
+import { CacheWatch } from "../../../src/services/database-log/CacheWatch.ts"
 import { SeatStore } from "../../../src/services/database-log/SeatStore.ts"
 import { SharedLog } from "../../../src/services/database-log/SharedLog.ts"
 import { RaftEngine } from "../../../src/services/engine/RaftEngine.ts"
 import { Csprng } from "../../../src/services/node/Csprng.ts"
 import { FreeSpace } from "../../../src/services/storage/FreeSpace.ts"
+import { StateStore } from "../../../src/services/storage/StateStore.ts"
 import { Sim } from "../../simulation/Sim.ts"
 import { LogLines } from "../../support/LogLines.ts"
 import { kek } from "../../support/MemoryNode.ts"
@@ -39,10 +41,12 @@ const noAnswer = Effect.fail(
 const logOn = (database) =>
   Effect.runSync(Effect.provide(SharedLog, SharedLogMemory.layer({ database, log: "log" })))
 
-/** One process. A test may change `isCut`, `freeBytes` and `replica` at any time. */
+/** One process. A test may change `isCut`, `freeBytes`, `replica` and `disk` at any time. */
 class Instance {
   readonly lines = new LogLines()
   readonly awake = Latch.makeUnsafe(true)
+  /** While this latch is closed, a write to the cache hangs, and so do the opening and the closing. */
+  readonly disk = Latch.makeUnsafe(true)
   isCut = false
   isFit = false
   /** The free space beside an empty cache. A holder's cache takes one GiB. */
@@ -54,7 +58,9 @@ class Instance {
   /** The error with which the process has ended. */
   error = undefined
 
-  readonly stop = Effect.suspend(() => Effect.andThen(this.awake.open, Fiber.interrupt(this.fiber)))
+  readonly stop = Effect.suspend(() =>
+    Effect.andThen(Effect.all([this.awake.open, this.disk.open]), Fiber.interrupt(this.fiber))
+  )
   readonly kill = Effect.suspend(() => {
     this.isCut = true
     return this.stop
@@ -227,10 +233,28 @@ export class Service {
 const serve = Effect.fnUntraced(function* (instance: Instance, takeOver, ownKek) {
   const freeBytes = () => instance.freeBytes - gibibyte
   const space = { freeBytes, fileBytes: () => gibibyte, isLow: () => freeBytes() < gibibyte / 4 }
+  const clock = yield* Clock.Clock
+  let sentAtMillis: number | undefined
+  const writeWaitMillis = () => {
+    const nowMillis = clock.currentTimeMillisUnsafe()
+    sentAtMillis = instance.disk.isOpen() ? undefined : (sentAtMillis ?? nowMillis)
+    return nowMillis - (sentAtMillis ?? nowMillis)
+  }
+  const firstWrite = Effect.andThen(
+    CacheWatch.useSync((watch) => watch({ writeWaitMillis })),
+    instance.disk.await
+  )
+  const store = Effect.acquireRelease(
+    StateStore.useSync((memory) => ({ ...memory, writeWaitMillis })),
+    () => instance.disk.await
+  )
   const { node, ousted } = yield* takeOver({
     keystore: Layer.provide(KeystoreLive.layer, [ownKek, CsprngNode.layer]),
     onFit: Effect.sync(() => Object.assign(instance, { isFit: true })),
-    node: Layer.succeed(FreeSpace, space).pipe(
+    node: Layer.merge(
+      Layer.succeed(FreeSpace, space),
+      Layer.effect(StateStore, Effect.andThen(firstWrite, store))
+    ).pipe(
       Layer.provideMerge(DatabaseNode.served({ beginSealed: true })),
       Layer.provide([ownKek, Node.ownEndpoint(Effect.undefined)])
     )

@@ -4,6 +4,7 @@ import { tmpdir } from "node:os"
 import { join } from "node:path"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
+import * as Latch from "effect/Latch"
 import { describe, expect, onTestFinished, it as test } from "vitest"
 import * as Cache from "../../../src/layers/command/serve/Cache.ts"
 import { DamageMark } from "../../../src/services/integrity/DamageMark.ts"
@@ -331,5 +332,54 @@ describe.each(Object.entries(harms))("a holder whose cache is %s", (kind, harm) 
     Context.get(second.node, DamageMark).clear("apply")
     harms.full(second)
     yield* first.serves
+  })
+})
+
+describe("a holder whose disk hangs", () => {
+  it("keeps its seat while it is alone, and gives way to a fit standby", function* (service) {
+    const holder = yield* service.holder()
+    yield* holder.put("a")
+    const { lead } = service.head
+    yield* holder.disk.close
+    yield* pass(30)
+    expect([service.head.lead, service.notice.offer?.isDamaged]).toEqual([lead, true])
+    const fit = yield* service.holder()
+    expect(yield* fit.get("a")).toBe("1")
+    expect(holder.node).toBeUndefined()
+    yield* holder.disk.open
+    yield* pass(1)
+    expect(holder.lines.of("SeatLost")).toMatchObject([
+      { reason: expect.stringContaining("stuck") }
+    ])
+  })
+
+  it("lets its seat lapse if it is still opening the log, but goes on if it is alone", function* (service) {
+    const alone = yield* service.start({ disk: Latch.makeUnsafe(false) })
+    yield* Effect.all([pass(30), alone.disk.open, alone.serves, pass(5)])
+    expect(alone.turnCount).toBe(1)
+    yield* alone.stop
+
+    const opening = yield* service.start({ disk: Latch.makeUnsafe(false) })
+    yield* pass(1)
+    expect(opening.turnCount).toBe(1)
+    const fit = yield* service.holder()
+    yield* Effect.all([opening.disk.open, pass(30), fit.serves])
+    yield* fit.put("a")
+    expect([opening.turnCount, fit.turnCount]).toEqual([1, 1])
+  })
+
+  it("keeps its seat if each write ends within 10 s", function* (service) {
+    const [holder, standby] = [yield* service.holder(), yield* service.standby()]
+    const slowWrite = Effect.all([holder.disk.close, pass(9), holder.disk.open, pass(1.1)])
+    yield* Effect.replicateEffect(slowWrite, 3)
+    expect(standby.turnCount).toBe(0)
+  })
+
+  it("takes no turns with a disk that hangs too", function* (service) {
+    const [first, second] = [yield* service.holder(), yield* service.standby()]
+    yield* first.disk.close
+    yield* second.serves
+    yield* Effect.all([first.disk.open, second.disk.close, pass(40)])
+    expect([first.turnCount, second.turnCount]).toEqual([1, 1])
   })
 })

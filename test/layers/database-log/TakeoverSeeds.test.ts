@@ -35,6 +35,12 @@ function faultsOf(service: Service, instances) {
       (instance) => Object.assign(instance, { replica: service.replica() }),
       (instance) => Object.assign(instance, { replica: undefined })
     ),
+    *hang() {
+      const holder = instances.find(({ node }) => node !== undefined)
+      if (holder === undefined) return
+      yield* Effect.andThen(holder.disk.close, aWhile)
+      yield* holder.disk.open
+    },
     *outage() {
       service.database.fallSilent()
       yield* aWhile
@@ -102,6 +108,14 @@ function* story(service: Service, hasRollback: boolean) {
   yield* holders()[0].put("last")
   for (const key of hasRollback ? [] : [...acknowledged])
     expect(yield* holders()[0].get(key)).toBe("1")
+
+  const [stuck] = holders()
+  instances.push(yield* service.standby())
+  yield* stuck.disk.close
+  yield* Effect.sleep(2 * Seat.lifetimeMillis)
+  expect(stuck.node, "a holder whose disk hangs gives way").toBeUndefined()
+  expect(yield* holders()[0].get("last")).toBe("1")
+  yield* stuck.disk.open
 }
 
 const seeds = (count: number) => Array.from({ length: count }, (_, at) => at + 1)

@@ -10,7 +10,9 @@ import * as Layer from "effect/Layer"
 import * as References from "effect/References"
 import * as Result from "effect/Result"
 import { onTestFinished } from "vitest"
+import * as Health from "../../../src/domain/api/Health.ts"
 import type { GroupId, LocalEpoch, LogIndex } from "../../../src/domain/Ids.ts"
+import { lmdbPageBytes } from "../../../src/domain/Limits.ts"
 import * as EntryRecord from "../../../src/domain/log/EntryRecord.ts"
 import * as LocalRecord from "../../../src/domain/log/LocalRecord.ts"
 import {
@@ -23,6 +25,7 @@ import {
   Replica,
   Sealog
 } from "../../../src/index.ts"
+import * as NodeConfigLive from "../../../src/layers/node/NodeConfigLive.ts"
 import { kek } from "../../support/MemoryNode.ts"
 import { text } from "../../support/NodeCalls.ts"
 
@@ -38,6 +41,23 @@ const nodeOn = (disk: MemoryDisk) =>
   Sealog.layerKvMemory({ disk, nodeName: NodeName.make("n1") }).pipe(Layer.provide(provided))
 
 describe("the status of a node", () => {
+  it.effect("shows a full disk exactly while the smallest put fails", () => {
+    const disk = new MemoryDisk()
+    return Effect.gen(function* () {
+      const store = yield* KvStore
+      expect(yield* status, "a node in memory has no disk").not.toHaveProperty("space")
+      const outcomes = new Set<boolean>()
+      for (let pageCount = 0; pageCount < 8; pageCount++) {
+        disk.freeBytes = NodeConfigLive.defaults.freeBytesMin + pageCount * lmdbPageBytes
+        const findings = Health.of({ members: [], statuses: [yield* status] })
+        const isRefused = yield* Effect.isFailure(store.put(text("a"), text("1")))
+        expect(findings.some(({ kind }) => kind === "diskFull")).toBe(isRefused)
+        outcomes.add(isRefused)
+      }
+      expect(outcomes.size).toBe(2)
+    }).pipe(Effect.provide(nodeOn(disk)))
+  })
+
   it.effect(
     "shows the cause of the halt, and no leader, after a failed log write halts the node",
     () => {
