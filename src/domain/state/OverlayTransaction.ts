@@ -7,7 +7,8 @@
  * Proof: `test/contracts/StateStore.ts`.
  */
 import { invariant } from "../Invariant.ts"
-import { type Change, Changes, keyText, LateChange, readerOver } from "./Changes.ts"
+import { type Change, Changes, keyText, LateChange } from "./Changes.ts"
+import { readerOver } from "./OverlayReader.ts"
 import {
   assertKey,
   type KeyRange,

@@ -31,8 +31,6 @@ export interface Deadlines {
   readonly list: (query: DeadlineIndex.Query) => List
   /** The earliest deadline. It is read at most once for each applied index. */
   readonly first: () => number
-  /** The last result of `first`. During a long sweep, a new read must skip many deleted rows. */
-  readonly lastFirst: () => number
   /** Whether a read has met damage, so that `first` may have missed a key. */
   readonly isDamaged: () => boolean
   /** The call itself reports a damaged header. */
@@ -94,7 +92,6 @@ export const make = Effect.gen(function* () {
       }
       return cache.expiresAt
     },
-    lastFirst: () => cache.expiresAt,
     isDamaged: () => isDamaged,
     of,
     dueAmong: (keys, dueMillis) =>

@@ -44,8 +44,7 @@ const make = Effect.gen(function* () {
   const isOverdue = (expiresAt: number): boolean =>
     expiresAt !== Deadlines.never && expiresAt + Expiry.graceMillis <= clock.latestMillis()
   const mayBeOverdue = (): boolean =>
-    deadlines.keysMax > 0 &&
-    (isOverdue(deadlines.lastFirst()) || isOverdue(deadlines.first()) || deadlines.isDamaged())
+    deadlines.keysMax > 0 && (isOverdue(deadlines.first()) || deadlines.isDamaged())
   const overdueAmong = (keys: Keys): Keys => keys.filter((key) => isOverdue(deadlines.of(key)))
   const withoutTime = (expiry: "clocks" | "sweep"): LeaderNotReady => {
     const clocks = clock.disagreement()

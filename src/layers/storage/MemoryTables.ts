@@ -4,9 +4,10 @@
  * Proof: `test/contracts/StateStore.ts`, run by `test/layers/storage/MemoryStores.test.ts`.
  */
 import { type StoredChange, type StoredTable, storedTables } from "../../domain/names/StoredRows.ts"
-import { type Changes, keyText, textsIn } from "../../domain/state/Changes.ts"
-import { SortedTexts } from "../../domain/state/SortedTexts.ts"
+import { type Changes, keyText, textSpanOf } from "../../domain/state/Changes.ts"
+import { SortedMap, type TextSpan } from "../../domain/state/SortedMap.ts"
 import {
+  behind,
   isEmptyRange,
   type KeyRange,
   type Row,
@@ -15,11 +16,11 @@ import {
   taken
 } from "../../domain/state/StateTransaction.ts"
 
-/** One table in key order. */
+/** One table in key order. A copy takes constant time, because a scan opens a new view for each slice. */
 export class SortedTable {
-  private readonly values = new Map<string, Buffer>()
-  private keys = new SortedTexts()
+  private values = new SortedMap<Buffer>()
   private keptBytes = 0
+  private keptCount = 0
 
   /** The total size of the keys and values. */
   get bytes(): number {
@@ -27,7 +28,7 @@ export class SortedTable {
   }
 
   get size(): number {
-    return this.values.size
+    return this.keptCount
   }
 
   get(key: string): Buffer | undefined {
@@ -35,41 +36,34 @@ export class SortedTable {
   }
 
   set(key: string, value: Buffer | undefined): void {
-    const previous = this.values.get(key)
+    const previous = value === undefined ? this.values.delete(key) : this.values.set(key, value)
     if (previous !== undefined) this.keptBytes -= key.length + previous.length
-    if (value === undefined) {
-      if (this.values.delete(key)) this.keys.delete(key)
-      return
-    }
-    this.keptBytes += key.length + value.length
-    if (!this.values.has(key)) this.keys.add(key)
-    this.values.set(key, value)
+    if (value !== undefined) this.keptBytes += key.length + value.length
+    this.keptCount += Number(value !== undefined) - Number(previous !== undefined)
   }
 
   range(range: KeyRange): ReadonlyArray<Row> {
     if (isEmptyRange(range)) return []
-    return taken(this.rows(textsIn(this.keys, range)), range)
+    return taken(this.rows(textSpanOf(range), range.reverse), range)
   }
 
   /** Yields the rows from `key` on, upwards or downwards. */
   walk(key: Uint8Array, direction: "up" | "down"): Iterable<Row> {
-    const text = keyText(key)
-    return this.rows(
-      direction === "up" ? this.keys.between(text, undefined) : this.keys.below(`${text}\0`)
-    )
+    const range = direction === "up" ? { from: key } : { until: behind(key) }
+    return this.rows(textSpanOf(range), direction === "down")
   }
 
-  private *rows(keys: Iterable<string>): Generator<Row> {
-    for (const key of keys) {
-      yield { key: Buffer.from(key, "latin1"), value: Buffer.from(this.values.get(key)!) }
+  private *rows(span: TextSpan, reverse: boolean | undefined): Generator<Row> {
+    for (const [key, value] of this.values.within(span, reverse)) {
+      yield { key: Buffer.from(key, "latin1"), value: Buffer.from(value) }
     }
   }
 
   copy(): SortedTable {
     const copy = new SortedTable()
-    copy.keys = this.keys.copy()
+    copy.values = this.values.copy()
     copy.keptBytes = this.keptBytes
-    for (const [key, value] of this.values) copy.values.set(key, value)
+    copy.keptCount = this.keptCount
     return copy
   }
 }

@@ -9,7 +9,8 @@ import {
   storedTables,
   type Walk
 } from "../../../src/domain/names/StoredRows.ts"
-import { Changes, changesOf, keyText, readerOver } from "../../../src/domain/state/Changes.ts"
+import { Changes, changesOf, keyText } from "../../../src/domain/state/Changes.ts"
+import { readerOver } from "../../../src/domain/state/OverlayReader.ts"
 import type { KeyRange, StateReader } from "../../../src/domain/state/StateTransaction.ts"
 import { SortedTable } from "../../../src/layers/storage/MemoryTables.ts"
 import { groupId } from "../../support/SealingRows.ts"

@@ -1,7 +1,8 @@
 /** SPEC §18: a copy that is made while the state changes ends up equal to the state. */
 import { describe, expect, it } from "@effect/vitest"
 import { StateCopy } from "../../../src/domain/snapshot/StateCopy.ts"
-import { Changes, changesOf, keyText, readerOver } from "../../../src/domain/state/Changes.ts"
+import { Changes, changesOf, keyText } from "../../../src/domain/state/Changes.ts"
+import { readerOver } from "../../../src/domain/state/OverlayReader.ts"
 import { type StateReader, type Table, tables } from "../../../src/domain/state/StateTransaction.ts"
 import { seededNumbers } from "../../support/SeededNumbers.ts"
 

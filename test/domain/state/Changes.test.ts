@@ -1,6 +1,7 @@
-import { describe, expect, it } from "vitest"
+import { describe, expect, it, vi } from "vitest"
 import { kibibyte } from "../../../src/domain/Limits.ts"
-import { Changes, keyText, LateChange, readerOver } from "../../../src/domain/state/Changes.ts"
+import { Changes, keyText, LateChange } from "../../../src/domain/state/Changes.ts"
+import { readerOver } from "../../../src/domain/state/OverlayReader.ts"
 import type { KeyRange, Row, StateReader } from "../../../src/domain/state/StateTransaction.ts"
 import { SortedTable } from "../../../src/layers/storage/MemoryTables.ts"
 import { seededNumbers } from "../../support/SeededNumbers.ts"
@@ -70,6 +71,9 @@ function removals(from: number, until: number): Changes {
 }
 
 const isLeft = (at: number) => (at < 700 || at >= 900) && at !== 1999
+
+const textOf = (rows: ReadonlyArray<Row>) =>
+  rows.map(({ key, value }) => Buffer.concat([key, value]).toString("hex")).join()
 
 const numbersOf = (rows: ReadonlyArray<Row>) =>
   rows.map(({ key }) => Buffer.from(key).readUInt16BE())
@@ -145,6 +149,63 @@ describe("the in-memory overlay of pending changes to the state", () => {
     }
   })
 
+  it.each([1, 2, 3, 4, 5, 6])(
+    "agrees with a map while long runs of keys are removed, read, written again, rolled back and flushed (seed %i)",
+    (seed) => {
+      const numbers = seededNumbers(seed)
+      const [disk, keyCount] = [new SortedTable(), 200]
+      const base: StateReader = {
+        get: (_table, key) => disk.get(keyText(key)),
+        // As a sealed file does, it leaves out the values that the overlay hides.
+        range: (_table, range) =>
+          disk
+            .range(range)
+            .map((row) => (range.isHidden?.(row.key) ? { ...row, value: Buffer.of() } : row))
+      }
+      const edit = (changes: Changes, model: SortedTable) => {
+        const [from, isRemoval] = [numbers.below(keyCount), numbers.below(2) === 0]
+        for (let at = from + numbers.below(numbers.below(2) * 60 + 2); at >= from; at--) {
+          const [key, value] = [
+            wideKeyOf(at),
+            isRemoval ? undefined : wideKeyOf(numbers.below(999))
+          ]
+          changes.set("kv", keyText(key), { key, value })
+          model.set(keyText(key), value)
+        }
+      }
+      const compare = (layers: ReadonlyArray<Changes>, model: SortedTable) => {
+        const bound = () =>
+          numbers.below(3) === 0 ? undefined : wideKeyOf(numbers.below(keyCount))
+        const limit = [1, 3, undefined][numbers.below(3)]
+        const range = { from: bound(), until: bound(), limit, reverse: numbers.below(2) === 0 }
+        const rows = readerOver(base, () => layers).range("kv", range)
+        expect(textOf(rows)).toBe(textOf(model.range(range)))
+      }
+      let [waiting, writing, model] = [new Changes(), new Changes(), new SortedTable()]
+      const store = () =>
+        writing.forEach((_table, text, { value }) => void disk.set(text, value as Buffer))
+      for (let step = 0; step < 400; step++) {
+        const [transaction, next] = [new Changes(), model.copy()]
+        for (let count = numbers.below(3); count > 0; count--) {
+          edit(transaction, next)
+          compare([transaction, waiting, writing], next)
+        }
+        if (numbers.below(4) > 0) {
+          if (waiting.isEmpty) waiting = transaction
+          else waiting.add(transaction)
+          model = next
+        }
+        // The disk can show a write before the overlay drops it.
+        if (numbers.below(8) === 0) store()
+        if (numbers.below(8) === 0) {
+          store()
+          ;[waiting, writing] = [new Changes(), waiting]
+        }
+        for (let count = 0; count < 3; count++) compare([waiting, writing], model)
+      }
+    }
+  )
+
   it("includes in a range read the changes made since the previous range read", () => {
     const numbers = seededNumbers(6)
     for (let round = 0; round < 50; round++) {
@@ -213,6 +274,56 @@ describe("the in-memory overlay of pending changes to the state", () => {
       read.bytes = 0
       expect(numbersOf(overlay.range("kv", { limit: 2 }))).toEqual([2, 1000])
       expect(read.bytes).toBeLessThanOrEqual(1001 * (8 * kibibyte + 2) + 257 * kibibyte)
+    })
+
+    it.each([false, true])(
+      "passes the popped keys of a queue only once (reverse: %s)",
+      (reverse) => {
+        const { base, read } = countingBase(1)
+        const popped = new Changes()
+        for (let count = 0; count < 1000; count++) {
+          // Each pop has its own transaction, as in a program's own state machine.
+          const [head] = numbersOf(
+            readerOver(base, () => [new Changes(), popped]).range("kv", { limit: 1, reverse })
+          )
+          expect(head).toBe(reverse ? 1999 - count : count)
+          popped.add(removals(head!, head! + 1))
+        }
+        expect(read.rows).toBeLessThan(6 * 1000)
+      }
+    )
+
+    it("joins the runs of deleted keys that readers with a cursor have passed", () => {
+      const { base } = countingBase(1)
+      const changes = removals(0, 1000)
+      const overlay = readerOver(base, () => [changes])
+      for (let at = 0; at < 1000; at += 20)
+        overlay.range("kv", {
+          from: Buffer.of(...wideKeyOf(at - (at && 1)), 1),
+          until: wideKeyOf(at + 20)
+        })
+      overlay.range("kv", { limit: 1 })
+      const { mock } = vi.spyOn(base, "range")
+      expect(numbersOf(overlay.range("kv", { limit: 1 }))).toEqual([1000])
+      expect(mock.calls).toHaveLength(1)
+    })
+
+    it("meets lost keys again after a tolerant read has passed them", () => {
+      const { base } = countingBase(1)
+      const lost = { key: Buffer.of(0), value: Buffer.of(), damage: "head", lost: {} } as const
+      const damaged: StateReader = {
+        ...base,
+        range: (table, range) => {
+          if (Buffer.compare(range.from ?? Buffer.of(), wideKeyOf(0)) > 0)
+            return base.range(table, range)
+          if (!range.isTolerant) throw new Error("damaged")
+          return [lost, ...base.range(table, range)]
+        }
+      }
+      const changes = removals(0, 100)
+      const overlay = readerOver(damaged, () => [changes])
+      expect(overlay.range("kv", { limit: 2, isTolerant: true })).toHaveLength(2)
+      expect(() => overlay.range("kv", { from: wideKeyOf(0), limit: 1 })).toThrow("damaged")
     })
 
     it("misses no key between two fetches from the store, even if keys differ only by trailing zero bytes", () => {

@@ -66,3 +66,28 @@ it.effect.each([
       expect(yield* sizesOn(new VolatileDisk(VolatileState))).toEqual(expected)
     })
 )
+
+/** Counts the references in every object that `root` can reach, except in those of `known`. */
+function countNewReferences(root: unknown, known: Set<unknown>): number {
+  if (typeof root !== "object" || root === null || known.has(root)) return 0
+  known.add(root)
+  if (ArrayBuffer.isView(root)) return 0
+  const parts = root instanceof Map ? [...root.values()] : Object.values(root)
+  return parts.reduce((count, part) => count + 1 + countNewReferences(part, known), 0)
+}
+
+it("a view shares the tables, so its size does not depend on their number of rows", () => {
+  const viewSizeOf = (rowCount: number) => {
+    const disk = new VolatileDisk(VolatileState)
+    const { kv } = disk.state.tables
+    for (let at = 0; at < rowCount; at++) kv.set(`${at}`, Buffer.of(1))
+    const known = new Set()
+    countNewReferences(disk, known)
+    const view = disk.copyDurable()
+    const size = countNewReferences(view, known)
+    kv.set("0", undefined)
+    expect([kv.size, view.tables.kv.range({}).length]).toEqual([rowCount - 1, rowCount])
+    return size
+  }
+  expect(viewSizeOf(5_000)).toBe(viewSizeOf(500))
+})
