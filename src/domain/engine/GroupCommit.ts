@@ -2,12 +2,16 @@
  * A size-limited queue that groups user requests into batches. Each batch becomes one log entry (SPEC §9).
  *
  * The batches that share one sync form a round. A round keeps the order of arrival, and all its requests have
- * the same term. The number of requests and their total size are limited per round, and the total size of
- * their answers per batch. An oversized request gets its own round, and a request with `isAlone` its own
- * batch. The coordinator, not this queue, answers the callers.
+ * the same term. The number of requests, their operations and their total size are limited per round, and the
+ * total size of their answers per batch. An oversized request gets its own round, and a request with `isAlone`
+ * its own batch. The coordinator, not this queue, answers the callers.
+ *
+ * A read waits for every committed entry. So a burst stays in this queue while a few rounds are unapplied.
  * Proof: `test/domain/engine/GroupCommit.test.ts`.
  */
 import type { Term } from "../Ids.ts"
+import * as Limits from "../Limits.ts"
+import type { Weigh } from "./Weight.ts"
 
 export interface Waiting {
   readonly request: Uint8Array
@@ -16,6 +20,8 @@ export interface Waiting {
   readonly term: Term
   /** Whether the request needs an entry of its own. */
   readonly isAlone: boolean
+  /** Without it, the request counts as one operation. */
+  readonly weigh?: Weigh | undefined
 }
 
 export interface GroupCommitLimits {
@@ -35,6 +41,8 @@ export type Round<W> = ReadonlyArray<ReadonlyArray<W>>
 
 /** Each entry is sealed and stored by itself, so this bounds the work of one round. */
 export const roundEntriesMax = 16
+/** The unapplied operations may fill this many rounds: one to sync, one to replicate, and one to apply. */
+const unappliedRoundsMax = 3
 
 /** The mutable queue of requests that wait for a batch. Each coordinator has one queue. */
 export class GroupCommit<W extends Waiting> {
@@ -42,9 +50,19 @@ export class GroupCommit<W extends Waiting> {
   /** The requests, in order of arrival. A `Set` makes it cheap to remove a cancelled request. */
   private readonly waiting = new Set<W>()
   private bytes = 0
+  private readonly operationsMax: number
+  /** The operations of each batch that has been taken, but not settled. */
+  private readonly unapplied = new Map<ReadonlyArray<W>, number>()
+  private unappliedCount = 0
 
   constructor(limits: GroupCommitLimits) {
     this.limits = limits
+    this.operationsMax = Math.max(Limits.roundOperationsMax, limits.batchCountMax)
+  }
+
+  /** Whether a request waits, and the unapplied entries leave room for another round. */
+  get isReady(): boolean {
+    return this.count > 0 && this.unappliedCount < unappliedRoundsMax * this.operationsMax
   }
 
   get count(): number {
@@ -75,7 +93,7 @@ export class GroupCommit<W extends Waiting> {
     return true
   }
 
-  /** Removes and returns the next round, which is empty if no request waits. */
+  /** Removes and returns the next round, which is empty if no request waits. Settle each of its batches. */
   takeRound(): Round<W> {
     const { batchAnswerBytesMax, batchBytesMax, batchCountMax } = this.limits
     const round: Array<Array<W>> = []
@@ -83,17 +101,23 @@ export class GroupCommit<W extends Waiting> {
     let count = 0
     let bytes = 0
     let answerBytes = 0
+    let operationCount = 0
     for (const next of this.waiting) {
       const { answerBytesMax, isAlone, request, term } = next
       const isFull = count === batchCountMax || bytes + request.length > batchBytesMax
       if (previous !== undefined && (isFull || term !== previous.term)) break
+      const weight = next.weigh?.() ?? 1
+      if (previous !== undefined && operationCount + weight > this.operationsMax) break
       const isApart = previous === undefined || previous.isAlone || isAlone
       if (isApart || answerBytes + answerBytesMax > batchAnswerBytesMax) {
         if (round.length === roundEntriesMax) break
         round.push([])
         answerBytes = 0
       }
-      round.at(-1)!.push(next)
+      const batch = round.at(-1)!
+      batch.push(next)
+      this.unapplied.set(batch, (this.unapplied.get(batch) ?? 0) + weight)
+      operationCount += weight
       count += 1
       bytes += request.length
       answerBytes += answerBytesMax
@@ -101,6 +125,21 @@ export class GroupCommit<W extends Waiting> {
     }
     for (const batch of round) for (const member of batch) this.waiting.delete(member)
     this.bytes -= bytes
+    this.unappliedCount += operationCount
     return round
+  }
+
+  /** Notes that the batch is applied or refused, or that its term has ended. Safe to repeat. */
+  settle(batch: ReadonlyArray<W>): void {
+    this.unappliedCount -= this.unapplied.get(batch) ?? 0
+    this.unapplied.delete(batch)
+  }
+
+  /** Removes all requests, and returns those of each term as one batch. */
+  takeAll(): Round<W> {
+    const byTerm = Map.groupBy(this.waiting, ({ term }) => term)
+    this.waiting.clear()
+    this.bytes = 0
+    return [...byTerm.values()]
   }
 }

@@ -23,5 +23,16 @@ export const idOf = (pin: Pin, kind: string, id: string): string =>
 /** Returns the part of a session id or lease id that identifies its client. */
 export const ownerIn = (id: string): string => id.slice(0, ownerDigits)
 
-/** Returns the id at which to start a scan of this client's ids. It sorts just before all of them. */
-export const before = (owner: string): string => owner.padEnd(2 * ownerDigits, "0")
+/** Selects up to `limit` ids in `(after, through]`. */
+export interface IdPage<Id extends string> {
+  readonly after: Id | undefined
+  readonly through?: Id | undefined
+  readonly limit: number
+}
+
+/** Selects this client's ids, so that a scan reads no row of another client. */
+export const idsOf = <Id extends string>(owner: string, limit: number): IdPage<Id> => ({
+  after: owner.padEnd(2 * ownerDigits, "0") as Id,
+  through: owner.padEnd(2 * ownerDigits, "f") as Id,
+  limit
+})

@@ -8,6 +8,8 @@
  * - key `0x01 ‖ leaseId(16)`: `version 0x01 ‖ ttlMillis(8) ‖ keyCount(4)`. At level 11 or higher, a lease
  *   with a recorded time is `version 0x02 ‖ ttlMillis(8) ‖ keyCount(4) ‖ remainingMillis(8)`
  * - key `0x02 ‖ leaseId(16) ‖ key`: `0x01`, without a checksum
+ *
+ * The rows from `0x03` on belong to `expiry/DeadlineIndex`.
  */
 import * as Result from "effect/Result"
 import { asBuffer, ByteReader } from "../bytes/ByteReader.ts"
@@ -42,8 +44,6 @@ export const countKey: Uint8Array = Buffer.from([prefixes.count])
  */
 export const leasesFrom: Uint8Array = Buffer.from([prefixes.lease])
 export const keysFrom: Uint8Array = Buffer.from([prefixes.key])
-/** The rows from here on belong to `expiry/DeadlineIndex`. */
-export const keysUntil: Uint8Array = Buffer.from([prefixes.key + 1])
 
 export const leaseKey = (leaseId: LeaseId): Buffer =>
   ByteWriter.allocate(1 + idBytes)

@@ -12,6 +12,7 @@ import type { RecordCorrupted } from "../bytes/Errors.ts"
 import * as Owner from "../grants/Owner.ts"
 import type { GroupId, LeaseId, Pin } from "../Ids.ts"
 import { invariant } from "../Invariant.ts"
+import * as Span from "../kv/Span.ts"
 import * as Limits from "../Limits.ts"
 import { behind, type StateReader, type StateTransaction } from "../state/StateTransaction.ts"
 import { TooManyLeases } from "./Errors.ts"
@@ -50,18 +51,7 @@ export function ownedBy(
   groupId: GroupId,
   pin: Pin
 ): ReadonlyArray<KnownLease> {
-  const owner = Owner.of(pin)
-  const leases: Array<KnownLease> = []
-  let after = Owner.before(owner) as LeaseId
-  for (;;) {
-    const page = list(reader, groupId, { after, limit: 256 })
-    for (const lease of page) {
-      if (Owner.ownerIn(lease.leaseId) !== owner) return leases
-      leases.push(lease)
-      after = lease.leaseId
-    }
-    if (page.length === 0) return leases
-  }
+  return list(reader, groupId, Owner.idsOf(Owner.of(pin), Limits.leasesMax))
 }
 
 /**
@@ -154,14 +144,15 @@ export function find(
   return { leaseId, ...orThrow(LeaseRecord.decodeLease(groupId, { key, value })) }
 }
 
-/** Lists leases in id order, starting after `after`. Throws `RecordCorrupted`. */
+/** Lists leases in id order, starting after `after`, and ending with `through`. Throws `RecordCorrupted`. */
 export function list(
   reader: StateReader,
   groupId: GroupId,
-  { after, limit }: { readonly after: LeaseId | undefined; readonly limit: number }
+  { after, limit, through }: Owner.IdPage<LeaseId>
 ): ReadonlyArray<KnownLease> {
   const from = after === undefined ? LeaseRecord.leasesFrom : behind(LeaseRecord.leaseKey(after))
-  return reader.range("leases", { from, until: LeaseRecord.keysFrom, limit }).map((row) => ({
+  const until = through === undefined ? LeaseRecord.keysFrom : behind(LeaseRecord.leaseKey(through))
+  return reader.range("leases", { from, until, limit }).map((row) => ({
     leaseId: LeaseRecord.leaseIdIn(row),
     ...orThrow(LeaseRecord.decodeLease(groupId, row))
   }))
@@ -169,18 +160,9 @@ export function list(
 
 /** Finds the rows that attach users' keys to this lease, and returns the table key of each row. */
 function attachmentsOf(reader: StateReader, leaseId: LeaseId): ReadonlyArray<Uint8Array> {
-  const keys: Array<Uint8Array> = []
-  let from: Uint8Array = LeaseRecord.attachmentKey(leaseId)
-  for (;;) {
-    const rows = reader.range("leases", { from, until: LeaseRecord.keysUntil, limit: 256 })
-    for (const row of rows) {
-      if (LeaseRecord.leaseIdIn(row) !== leaseId) return keys
-      keys.push(row.key)
-    }
-    const last = keys.at(-1)
-    if (rows.length === 0 || last === undefined) return keys
-    from = behind(last)
-  }
+  const span: Span.Span = { _tag: "Prefix", prefix: LeaseRecord.attachmentKey(leaseId) }
+  // The caller needs all keys at once, and `leaseKeysMax` bounds their number.
+  return reader.range("leases", Span.boundsOf(span, undefined)).map(({ key }) => key)
 }
 
 /**

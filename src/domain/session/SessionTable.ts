@@ -129,11 +129,15 @@ export function seen(
 export function list(
   reader: StateReader,
   groupId: GroupId,
-  { after, limit }: { readonly after: SessionId | undefined; readonly limit: number }
+  { after, limit, through }: Owner.IdPage<SessionId>
 ): ReadonlyArray<IdleSession> {
   const from =
     after === undefined ? SessionRecord.sessionsFrom : Span.behind(SessionRecord.sessionKey(after))
-  const rows = reader.range("sessions", { from, until: SessionRecord.resultsFrom, limit })
+  const until =
+    through === undefined
+      ? SessionRecord.resultsFrom
+      : Span.behind(SessionRecord.sessionKey(through))
+  const rows = reader.range("sessions", { from, until, limit })
   return rows.map((row) => ({
     sessionId: Buffer.from(row.key).toString("hex", 1) as SessionId,
     lastIndex: StoredResults.orThrow(SessionRecord.decodeSession(groupId, row)).lastIndex
@@ -145,11 +149,7 @@ export const ownedBy = (
   reader: StateReader,
   groupId: GroupId,
   owner: string
-): ReadonlyArray<IdleSession> =>
-  list(reader, groupId, {
-    after: Owner.before(owner) as SessionId,
-    limit: Limits.ownedSessionsMax
-  }).filter(({ sessionId }) => Owner.ownerIn(sessionId) === owner)
+): ReadonlyArray<IdleSession> => list(reader, groupId, Owner.idsOf(owner, Limits.ownedSessionsMax))
 
 /** Returns the number of open sessions. Throws `RecordCorrupted`. */
 export function countOf(reader: StateReader, groupId: GroupId): number {

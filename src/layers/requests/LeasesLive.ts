@@ -5,13 +5,17 @@
  * A lease never expires before the time promised to its holder, even if the leader changes. To ensure this, a
  * renewal does two things before it succeeds. First, it checks with a quorum that this node is still the
  * leader. Second, if the Raft log says that part of the lease's time is used up, the renewal writes an entry
- * that restores the full time (`LeaseTimesRecorded`).
+ * that restores the full time (`LeaseTimesRecorded`). A client lists only its own leases, unless it is an
+ * administrator (SPEC §21).
  * Proof: `test/layers/requests/Leases.test.ts`.
  */
 
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import { NotLeader } from "../../domain/engine/Errors.ts"
+import * as Weight from "../../domain/engine/Weight.ts"
+import * as Access from "../../domain/grants/Access.ts"
+import * as Owner from "../../domain/grants/Owner.ts"
 import type { LeaseId, LogIndex, Term } from "../../domain/Ids.ts"
 import * as Limits from "../../domain/Limits.ts"
 import { LeaseTimeOutOfRange, LeaseUnknown, TooManyLeases } from "../../domain/lease/Errors.ts"
@@ -46,20 +50,18 @@ const stepMillisMax = 4 * scanMillis
  */
 const scansPerReading = 20
 const pageLeases = 256
-/**
- * Expired leases are added to one log entry until they have at least this many keys in total. Applying a much
- * larger entry would block the thread for too long.
- */
-const entryKeysMax = Limits.leaseKeysMax
+type LeasePage = Owner.IdPage<LeaseId>
+const allLeases: LeasePage = { after: undefined, limit: pageLeases }
 /** The maximum number of leases per client, so that one client cannot use up all leases. */
 const ownedLeasesMax = shareOf(Limits.leasesMax)
 
 const make = Effect.gen(function* () {
   const hasLevel = yield* WatchLevelGuard.make
+  const applied = yield* AppliedState
   const coordinator = yield* Coordinator
   const engine = yield* RaftEngine
   const nowMillis = yield* MonotonicClock.now
-  const { all, end, find, keep, leading, times } = yield* makeTimes
+  const { end, find, keep, leading, list, times } = yield* makeTimes
 
   return Leases.of({
     grant: Effect.fnUntraced(function* ({ leaseId, ttlMillis }) {
@@ -108,7 +110,13 @@ const make = Effect.gen(function* () {
     list: Effect.gen(function* () {
       yield* leading
       yield* engine.readIndex
-      const leases = yield* all
+      const caller = yield* RequestCaller
+      const seesAll =
+        caller._tag !== "Client" ||
+        Access.grantOf(applied.members.access, caller.pin)?.role === "admin"
+      const leases = yield* list(
+        seesAll ? allLeases : Owner.idsOf(Owner.of(caller.pin), pageLeases)
+      )
       times.look(nowMillis())
       return leases.map((lease) => ({
         ...lease,
@@ -130,7 +138,7 @@ const makeTimes = Effect.gen(function* () {
   const times = new LeaseTimes({ stepMillisMax })
   const find = (leaseId: LeaseId) =>
     Effect.orDie(mark.reading(Effect.sync(() => LeaseTable.find(reader, groupId, leaseId))))
-  const all = Effect.orDie(mark.reading(readAll(reader, groupId)))
+  const list = (first: LeasePage) => Effect.orDie(mark.reading(readPages(reader, groupId, first)))
 
   let measuredTerm: Term | undefined
   let scanCount = 0
@@ -167,11 +175,14 @@ const makeTimes = Effect.gen(function* () {
     }
   })
   const pace = yield* DeletePace.make
-  const end = (leaseIds: ReadonlyArray<LeaseId>, term?: Term) =>
-    Effect.map(pace.run(DeletePace.keysMax, coordinator.endLeases(leaseIds, term)), (count) => {
+  const end = (leaseIds: ReadonlyArray<LeaseId>, term?: Term) => {
+    const weigh = () => Weight.ofLeases(reader, groupId, leaseIds)
+    const write = coordinator.endLeases(leaseIds, term, weigh)
+    return Effect.map(pace.run(DeletePace.keysMax, write), (count) => {
       times.drop(leaseIds)
       return count
     })
+  }
   const scan = Effect.gen(function* () {
     times.look(nowMillis())
     const { applied } = engine.status()
@@ -179,20 +190,20 @@ const makeTimes = Effect.gen(function* () {
     const term = yield* leading
     if (scanCount++ % scansPerReading === 0) {
       const readFrom = times.look(nowMillis())
-      const leases = yield* all
+      const leases = yield* list(allLeases)
       if ((yield* leading) !== term) return
       times.know(leases, readFrom)
       readIndex = applied
     }
     let batch: Array<LeaseId> = []
-    let keyCount = 0
+    let weight = 0
     for (const leaseId of times.over()) {
       batch.push(leaseId)
-      keyCount += (yield* find(leaseId))?.keyCount ?? 0
-      if (keyCount < entryKeysMax) continue
+      weight += Weight.ofLease(yield* find(leaseId))
+      if (weight < Limits.roundOperationsMax) continue
       yield* end(batch, term)
       batch = []
-      keyCount = 0
+      weight = 0
     }
     if (batch.length > 0) yield* end(batch, term)
     yield* records.silent
@@ -201,7 +212,7 @@ const makeTimes = Effect.gen(function* () {
     "lease expiry",
     keepScanning(Effect.catch(mark.reading(scan), logFailure), times, () => readIndex)
   )
-  return { all, end, find, keep, leading, times }
+  return { end, find, keep, leading, list, times }
 })
 
 const logFailure = (cause: unknown): Effect.Effect<void> =>
@@ -233,18 +244,19 @@ const keepScanning = Effect.fnUntraced(function* (
   }
 })
 
-/** Reads all leases, and yields to other fibers between pages. */
-const readAll = (
+/** Reads this page and all that follow, and yields to other fibers between pages. */
+const readPages = (
   reader: StateStore["Service"]["reader"],
-  groupId: Boot["Service"]["groupId"]
+  groupId: Boot["Service"]["groupId"],
+  first: LeasePage
 ): Effect.Effect<ReadonlyArray<LeaseTable.KnownLease>> =>
   Effect.gen(function* () {
     const leases: Array<LeaseTable.KnownLease> = []
     for (;;) {
-      const after = leases.at(-1)?.leaseId
-      const page = LeaseTable.list(reader, groupId, { after, limit: pageLeases })
+      const after = leases.at(-1)?.leaseId ?? first.after
+      const page = LeaseTable.list(reader, groupId, { ...first, after })
       leases.push(...page)
-      if (page.length < pageLeases) return leases
+      if (page.length < first.limit) return leases
       yield* Effect.yieldNow
     }
   })

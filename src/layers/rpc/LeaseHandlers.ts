@@ -1,16 +1,12 @@
 /**
- * The RPC handlers for leases. A client sees only its own leases, unless it is an administrator (SPEC §21,
- * §23).
+ * The RPC handlers for leases. The id of a new lease identifies its client (SPEC §21, §23).
  *
  * Proof: `test/e2e/Leases.test.ts`, `test/security/OneClient.test.ts`,
  * `test/domain/access/AccessPolicy.test.ts`.
  */
 import * as Effect from "effect/Effect"
-import type { Caller } from "../../domain/access/AccessPolicy.ts"
 import * as OwnedLease from "../../domain/access/OwnedLease.ts"
 import { LeaseApi } from "../../domain/api/LeaseApi.ts"
-import * as Access from "../../domain/grants/Access.ts"
-import { AccessAdmin } from "../../services/administration/AccessAdmin.ts"
 import { Leases } from "../../services/requests/Leases.ts"
 import { RequestCaller } from "../../services/rpc/RequestCaller.ts"
 import { ConnectionKind } from "./ConnectionKind.ts"
@@ -20,9 +16,6 @@ export const layer = LeaseApi.toLayer(
   Effect.gen(function* () {
     const { grant, keepAlive, list, revoke } = yield* Leases
     const { serve } = yield* Requests.make
-    const access = yield* AccessAdmin
-    const isAdministrator = (caller: Caller) =>
-      caller._tag === "Client" && Access.grantOf(access.current(), caller.pin)?.role === "admin"
     return LeaseApi.of({
       LeaseGrant: ({ leaseId: requestedId, ttlMillis }, request) =>
         Effect.gen(function* () {
@@ -36,14 +29,7 @@ export const layer = LeaseApi.toLayer(
         }),
       LeaseKeepAlive: ({ leaseId }, request) => serve(request, keepAlive(leaseId)),
       LeaseRevoke: ({ leaseId }, request) => serve(request, revoke(leaseId)),
-      LeaseList: (_, request) =>
-        Effect.flatMap(RequestCaller, (caller) =>
-          Effect.map(serve(request, list), (leases) =>
-            isAdministrator(caller)
-              ? leases
-              : leases.filter(({ leaseId }) => OwnedLease.isOf(caller, leaseId))
-          )
-        )
+      LeaseList: (_, request) => serve(request, list)
     })
   })
 )

@@ -1,0 +1,51 @@
+/**
+ * Estimates the work of applying a request, in operations (SPEC §9). One operation is a put of a small value.
+ *
+ * Only the leader weighs, and only to size its entries. So an estimate may be out of date, and never throws.
+ * Proof: `test/layers/requests/CoordinatorBursts.test.ts`.
+ */
+import * as Result from "effect/Result"
+import type { GroupId, LeaseId } from "../Ids.ts"
+import type { Txn } from "../kv/Txn.ts"
+import * as Limits from "../Limits.ts"
+import * as LeaseTable from "../lease/LeaseTable.ts"
+import type { StateReader } from "../state/StateTransaction.ts"
+
+/** Weighs a request when its turn has come, because the requests before it can change its weight. */
+export type Weigh = () => number
+
+/** Decrypting this many bytes, and keeping them for a retry, takes about as long as one operation. */
+const operationBytes = 8 * Limits.kibibyte
+
+/** Ending a session also deletes its results. The most sessions of one entry fill a round. */
+export const ofSessions = (count: number): number =>
+  (count * Limits.roundOperationsMax) / Limits.entrySessionsMax
+
+/** Counts the compares, the longer branch, and the size of the values that the transaction can read. */
+export function ofTxn(reader: StateReader, { compares, onFailure, onSuccess }: Txn): number {
+  let bytes = 0
+  for (const part of [...compares, ...onSuccess, ...onFailure]) {
+    const isRead = part._tag === "Get" || part._tag === "Value"
+    if (isRead && bytes <= Limits.answerBytesMax)
+      bytes += attempt(() => reader.get("kv", part.key))?.length ?? 0
+  }
+  const count = compares.length + Math.max(1, onSuccess.length, onFailure.length)
+  return count + Math.floor(bytes / operationBytes)
+}
+
+/** Ending a lease deletes its record and each of its keys. */
+export const ofLease = (lease: LeaseTable.KnownLease | undefined): number =>
+  1 + (lease?.keyCount ?? 0)
+
+export const ofLeases = (
+  reader: StateReader,
+  groupId: GroupId,
+  leaseIds: ReadonlyArray<LeaseId>
+): number =>
+  leaseIds.reduce(
+    (sum, id) => sum + ofLease(attempt(() => LeaseTable.find(reader, groupId, id))),
+    0
+  )
+
+/** A read that fails here fails again when the request is applied, where the failure is handled. */
+const attempt = <A>(read: () => A): A | undefined => Result.getOrUndefined(Result.try(read))
