@@ -138,7 +138,7 @@ export const entryDataBytesMax = 8 * mebibyte
  * The maximum number of operations in the entries that share a sync (`engine/Weight`). The thread applies an
  * entry without a pause, and this many operations take some tens of milliseconds.
  */
-export const roundOperationsMax = 1_024
+export const syncOperationsMax = 1_024
 /** The maximum total size of the responses to one batch. */
 export const batchAnswerBytesMax = 16 * mebibyte
 /** Entries are applied in groups called *runs*. A run ends once its responses reach this total size. */

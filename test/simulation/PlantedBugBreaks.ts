@@ -87,7 +87,7 @@ export const breaks: Readonly<Record<string, Broken>> = {
   compactsTooFar: ["halt"],
   sendsBeforePersisting: lost,
   appliesOutOfOrder: ["I6"],
-  reversesRound: ["order"],
+  reversesSyncGroup: ["order"],
   leavesOutEntry: ["I6"],
   readsBeforeApplied: ["I10"],
   taskDies: ["task"],

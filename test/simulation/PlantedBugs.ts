@@ -254,8 +254,8 @@ export const all: Readonly<Record<string, Planted.Bug>> = {
     })),
     seed: 23
   },
-  /** The entries of a round reach the log in reverse. Each request still gets its own answer. */
-  reversesRound: {
+  /** The entries of a sync group reach the log in reverse. Each request still gets its own answer. */
+  reversesSyncGroup: {
     ...swapped(() => [
       swap(RaftEngine, (engine) => ({
         ...engine,

@@ -81,7 +81,7 @@ describe("a simulated cluster", () => {
       ["leaderChanged", 0.5],
       ["crash", 0.3],
       ["entrySealed", 0.5],
-      ["roundOfSeveral", 0.3],
+      ["syncGroupOfSeveral", 0.3],
       // Every run in which all nodes recover must cut over. Other runs may do so before a node stays down.
       ["cutOver", 0.6],
       ["rotated", 0.01],

@@ -14,6 +14,6 @@ it("a simulated cluster of three nodes keeps every invariant and acknowledges wr
   expect(violations(3, findings)).toEqual([])
   expect(findings.every(({ acknowledged }) => acknowledged > 0)).toBe(true)
   expect(findings.flatMap(({ reached }) => reached.map(([what]) => what))).toContain(
-    "roundOfSeveral"
+    "syncGroupOfSeveral"
   )
 })

@@ -1,17 +1,18 @@
 /**
  * The simulated clients rarely need several entries at once. So one seed in three gives every request its own
- * entry, as large answers would, and rounds of several entries meet the faults and the cutover (SPEC §9).
+ * entry, as large answers would, and sync groups of several entries meet the faults and the cutover
+ * (SPEC §9).
  */
 import { GroupCommit, type GroupCommitLimits } from "../../src/domain/engine/GroupCommit.ts"
 import { patched } from "./PlantedServices.ts"
 
 const withoutRoom = patched<(this: { limits: GroupCommitLimits }) => unknown>(
   GroupCommit,
-  "takeRound",
-  (takeRound) =>
+  "takeSyncGroup",
+  (takeSyncGroup) =>
     function () {
       this.limits = { ...this.limits, batchAnswerBytesMax: -1 }
-      return takeRound.call(this)
+      return takeSyncGroup.call(this)
     }
 )
 

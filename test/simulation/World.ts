@@ -209,8 +209,8 @@ export class World {
       raft.propose = (drafts) => {
         const proposed = propose(drafts)
         if (drafts.length === 1 || proposed._tag !== "Appended") return proposed
-        this.findings.reach("roundOfSeveral")
-        if (node.watched?.barrier?.().isClosed) this.findings.reach("roundWhileDraining")
+        this.findings.reach("syncGroupOfSeveral")
+        if (node.watched?.barrier?.().isClosed) this.findings.reach("syncGroupWhileDraining")
         return proposed
       }
       return raft

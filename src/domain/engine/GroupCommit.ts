@@ -1,12 +1,12 @@
 /**
  * A size-limited queue that groups user requests into batches. Each batch becomes one log entry (SPEC §9).
  *
- * The batches that share one sync form a round. A round keeps the order of arrival, and all its requests have
- * the same term. The number of requests, their operations and their total size are limited per round, and the
- * total size of their answers per batch. An oversized request gets its own round, and a request with `isAlone`
- * its own batch. The coordinator, not this queue, answers the callers.
+ * The batches that share one sync form a sync group. It keeps the order of arrival, and all its requests have
+ * the same term. The number of requests, their operations and their total size are limited per sync group,
+ * and the total size of their answers per batch. An oversized request gets its own sync group, and a request
+ * with `isAlone` its own batch. The coordinator, not this queue, answers the callers.
  *
- * A read waits for every committed entry. So a burst stays in this queue while a few rounds are unapplied.
+ * A read waits for every committed entry. So a burst stays here while a few sync groups are unapplied.
  * Proof: `test/domain/engine/GroupCommit.test.ts`.
  */
 import type { Term } from "../Ids.ts"
@@ -37,12 +37,12 @@ export interface GroupCommitLimits {
 }
 
 /** The batches of one sync, in order. No batch is empty. */
-export type Round<W> = ReadonlyArray<ReadonlyArray<W>>
+export type SyncGroup<W> = ReadonlyArray<ReadonlyArray<W>>
 
-/** Each entry is sealed and stored by itself, so this bounds the work of one round. */
-export const roundEntriesMax = 16
-/** The unapplied operations may fill this many rounds: one to sync, one to replicate, and one to apply. */
-const unappliedRoundsMax = 3
+/** Each entry is sealed and stored by itself, so this bounds the work of one sync group. */
+export const syncGroupEntriesMax = 16
+/** Unapplied operations may fill this many sync groups: one each to sync, to replicate and to apply. */
+const unappliedGroupsMax = 3
 
 /** The mutable queue of requests that wait for a batch. Each coordinator has one queue. */
 export class GroupCommit<W extends Waiting> {
@@ -57,12 +57,12 @@ export class GroupCommit<W extends Waiting> {
 
   constructor(limits: GroupCommitLimits) {
     this.limits = limits
-    this.operationsMax = Math.max(Limits.roundOperationsMax, limits.batchCountMax)
+    this.operationsMax = Math.max(Limits.syncOperationsMax, limits.batchCountMax)
   }
 
-  /** Whether a request waits, and the unapplied entries leave room for another round. */
+  /** Whether a request waits, and the unapplied entries leave room for another sync group. */
   get isReady(): boolean {
-    return this.count > 0 && this.unappliedCount < unappliedRoundsMax * this.operationsMax
+    return this.count > 0 && this.unappliedCount < unappliedGroupsMax * this.operationsMax
   }
 
   get count(): number {
@@ -93,10 +93,10 @@ export class GroupCommit<W extends Waiting> {
     return true
   }
 
-  /** Removes and returns the next round, which is empty if no request waits. Settle each of its batches. */
-  takeRound(): Round<W> {
+  /** Removes and returns the next sync group, which is empty if no request waits. Settle each batch later. */
+  takeSyncGroup(): SyncGroup<W> {
     const { batchAnswerBytesMax, batchBytesMax, batchCountMax } = this.limits
-    const round: Array<Array<W>> = []
+    const syncGroup: Array<Array<W>> = []
     let previous: W | undefined
     let count = 0
     let bytes = 0
@@ -110,11 +110,11 @@ export class GroupCommit<W extends Waiting> {
       if (previous !== undefined && operationCount + weight > this.operationsMax) break
       const isApart = previous === undefined || previous.isAlone || isAlone
       if (isApart || answerBytes + answerBytesMax > batchAnswerBytesMax) {
-        if (round.length === roundEntriesMax) break
-        round.push([])
+        if (syncGroup.length === syncGroupEntriesMax) break
+        syncGroup.push([])
         answerBytes = 0
       }
-      const batch = round.at(-1)!
+      const batch = syncGroup.at(-1)!
       batch.push(next)
       this.unapplied.set(batch, (this.unapplied.get(batch) ?? 0) + weight)
       operationCount += weight
@@ -123,10 +123,10 @@ export class GroupCommit<W extends Waiting> {
       answerBytes += answerBytesMax
       previous = next
     }
-    for (const batch of round) for (const member of batch) this.waiting.delete(member)
+    for (const batch of syncGroup) for (const member of batch) this.waiting.delete(member)
     this.bytes -= bytes
     this.unappliedCount += operationCount
-    return round
+    return syncGroup
   }
 
   /** Notes that the batch is applied or refused, or that its term has ended. Safe to repeat. */
@@ -136,7 +136,7 @@ export class GroupCommit<W extends Waiting> {
   }
 
   /** Removes all requests, and returns those of each term as one batch. */
-  takeAll(): Round<W> {
+  takeAll(): SyncGroup<W> {
     const byTerm = Map.groupBy(this.waiting, ({ term }) => term)
     this.waiting.clear()
     this.bytes = 0

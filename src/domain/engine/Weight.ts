@@ -17,9 +17,9 @@ export type Weigh = () => number
 /** Decrypting this many bytes, and keeping them for a retry, takes about as long as one operation. */
 const operationBytes = 8 * Limits.kibibyte
 
-/** Ending a session also deletes its results. The most sessions of one entry fill a round. */
+/** Ending a session also deletes its results. The most sessions of one entry fill a sync group. */
 export const ofSessions = (count: number): number =>
-  (count * Limits.roundOperationsMax) / Limits.entrySessionsMax
+  (count * Limits.syncOperationsMax) / Limits.entrySessionsMax
 
 /** Counts the compares, the longer branch, and the size of the values that the transaction can read. */
 export function ofTxn(reader: StateReader, { compares, onFailure, onSuccess }: Txn): number {

@@ -89,7 +89,7 @@ export const readerOver = (
 /** A change or a row, paired with its key as a string (see `keyText`). */
 type KeyedChange = readonly [text: string, change: Change]
 
-/** Lazily yields the rows of a span in the range's direction. A removed row may come along, without a value. */
+/** Lazily yields the rows of a span in the range's direction, and some removed rows without a value. */
 type Read = (span: TextSpan) => Iterable<KeyedChange>
 
 /** A shorter run of removed rows is cheaper to read than to jump over. */

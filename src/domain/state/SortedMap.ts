@@ -1,6 +1,6 @@
 /**
- * A map that is sorted by its string keys, and stored in blocks of bounded size. An insertion moves only a few
- * entries, even in a large map. A copy shares its blocks with the original until either map changes them.
+ * A map that is sorted by its string keys, and stored in blocks of bounded size. An insertion moves only a
+ * few entries, even in a large map. A copy shares its blocks with the original until either map changes them.
  *
  * Proof: `SortedMap.test.ts`, against a sorted list.
  */

@@ -200,7 +200,7 @@ const makeTimes = Effect.gen(function* () {
     for (const leaseId of times.over()) {
       batch.push(leaseId)
       weight += Weight.ofLease(yield* find(leaseId))
-      if (weight < Limits.roundOperationsMax) continue
+      if (weight < Limits.syncOperationsMax) continue
       yield* end(batch, term)
       batch = []
       weight = 0

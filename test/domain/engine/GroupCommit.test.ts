@@ -18,17 +18,17 @@ const request = (bytes: number, term = 1): Waiting => ({
 })
 
 describe("group commit (SPEC §9)", () => {
-  it("ends a round at the count limit, at the byte limit, and when the term changes", () => {
+  it("ends a sync group at the count limit, at the byte limit, and when the term changes", () => {
     const group = new GroupCommit<Waiting>(limits)
     const all = [5, 5, 5, 5, 16, 5].map((bytes) => request(bytes))
     const other = request(1, 2)
     for (const waiting of [...all, other]) group.add(waiting)
-    expect(group.takeRound()).toEqual([all.slice(0, 3)])
-    expect(group.takeRound()).toEqual([all.slice(3, 4)])
-    expect(group.takeRound()).toEqual([all.slice(4, 5)])
-    expect(group.takeRound()).toEqual([all.slice(5, 6)])
-    expect(group.takeRound()).toEqual([[other]])
-    expect(group.takeRound()).toEqual([])
+    expect(group.takeSyncGroup()).toEqual([all.slice(0, 3)])
+    expect(group.takeSyncGroup()).toEqual([all.slice(3, 4)])
+    expect(group.takeSyncGroup()).toEqual([all.slice(4, 5)])
+    expect(group.takeSyncGroup()).toEqual([all.slice(5, 6)])
+    expect(group.takeSyncGroup()).toEqual([[other]])
+    expect(group.takeSyncGroup()).toEqual([])
     expect([group.count, group.pendingBytes]).toEqual([0, 0])
   })
 
@@ -36,33 +36,33 @@ describe("group commit (SPEC §9)", () => {
     const group = new GroupCommit<Waiting>(limits)
     const all = [6, 4, 1, 11, 0].map((answerBytesMax) => ({ ...request(1), answerBytesMax }))
     for (const waiting of all) group.add(waiting)
-    expect(group.takeRound()).toEqual([all.slice(0, 2), all.slice(2, 3)])
-    expect(group.takeRound()).toEqual([all.slice(3, 4), all.slice(4)])
+    expect(group.takeSyncGroup()).toEqual([all.slice(0, 2), all.slice(2, 3)])
+    expect(group.takeSyncGroup()).toEqual([all.slice(3, 4), all.slice(4)])
   })
 
-  it("gives an oversized request its own round", () => {
+  it("gives an oversized request its own sync group", () => {
     const group = new GroupCommit<Waiting>(limits)
     const large = request(90)
     group.add(large)
     group.add(request(1))
-    expect(group.takeRound()).toEqual([[large]])
+    expect(group.takeSyncGroup()).toEqual([[large]])
   })
 
   it("puts a request that is marked isAlone in a batch of its own", () => {
     const group = new GroupCommit<Waiting>(limits)
     const [first, alone, last] = [request(1), { ...request(1), isAlone: true }, request(1)]
     for (const waiting of [first, alone, { ...alone }, last]) group.add(waiting)
-    expect(group.takeRound()).toEqual([[first], [alone], [alone]])
+    expect(group.takeSyncGroup()).toEqual([[first], [alone], [alone]])
     group.add(alone)
     group.add(first)
-    expect(group.takeRound()).toEqual([[last], [alone], [first]])
+    expect(group.takeSyncGroup()).toEqual([[last], [alone], [first]])
   })
 
-  it("ends a round at 16 batches, and fills the last of them", () => {
+  it("ends a sync group at 16 batches, and fills the last of them", () => {
     const group = new GroupCommit<Waiting>({ ...limits, batchCountMax: 1_024 })
     for (let added = 0; added < 35; added++) group.add({ ...request(0), answerBytesMax: 5 })
-    expect(group.takeRound().map(({ length }) => length)).toEqual(Array(16).fill(2))
-    expect(group.takeRound().map(({ length }) => length)).toEqual([2, 1])
+    expect(group.takeSyncGroup().map(({ length }) => length)).toEqual(Array(16).fill(2))
+    expect(group.takeSyncGroup().map(({ length }) => length)).toEqual([2, 1])
   })
 
   it("queues requests up to its count and byte limits, but accepts a request of any size into an empty queue", () => {
@@ -91,13 +91,13 @@ describe("group commit (SPEC §9)", () => {
         waiting.push(added)
         group.add(added)
       } else if (action === 2) {
-        const round = group.takeRound().flat()
-        expect(round).toEqual(waiting.splice(0, round.length))
-        expect(new Set(round.map(({ term }) => term)).size).toBeLessThanOrEqual(1)
-        const bytes = round.reduce((sum, one) => sum + one.request.length, 0)
-        expect(round.length === 1 || bytes <= limits.batchBytesMax).toBe(true)
-        expect(round.length).toBeLessThanOrEqual(limits.batchCountMax)
-        taken.push(...round)
+        const syncGroup = group.takeSyncGroup().flat()
+        expect(syncGroup).toEqual(waiting.splice(0, syncGroup.length))
+        expect(new Set(syncGroup.map(({ term }) => term)).size).toBeLessThanOrEqual(1)
+        const bytes = syncGroup.reduce((sum, one) => sum + one.request.length, 0)
+        expect(syncGroup.length === 1 || bytes <= limits.batchBytesMax).toBe(true)
+        expect(syncGroup.length).toBeLessThanOrEqual(limits.batchCountMax)
+        taken.push(...syncGroup)
       } else {
         const pool = numbers.below(2) === 0 ? waiting : taken
         const gone = pool[numbers.below(pool.length)]

@@ -1,8 +1,8 @@
 /**
  * SPEC §8: the cost of a call follows what it touches, and not what lies beside it.
  *
- * Each call runs on LMDB beside N and 10 N unrelated rows of every kind. It must read or skip the same number of
- * rows both times, unless it states an exception.
+ * Each call runs on LMDB beside N and 10 N unrelated rows of every kind. It must read or skip the same
+ * number of rows both times, unless it states an exception.
  */
 import { describe, expect, it, onTestFinished, vi } from "@effect/vitest"
 import * as Effect from "effect/Effect"

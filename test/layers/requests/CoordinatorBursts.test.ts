@@ -99,7 +99,7 @@ const bursts = {
 }
 
 it.effect.each(Object.entries(bursts))(
-  "a burst of %s stays in the queue while three rounds of operations are unapplied",
+  "a burst of %s stays in the queue while three sync groups of operations are unapplied",
   ([, { appended, calls, ...rest }]) =>
     Effect.gen(function* () {
       const { hold, on } = yield* setUp
@@ -155,6 +155,6 @@ it.effect("an entry ends at most 1,024 expired leases, even if they have no keys
     })
     yield* inTime(on(atOnce(1_100, (at) => grant(at, 3_000))))
     yield* until(() => sizes.reduce((sum, size) => sum + size, 0) === 1_100)
-    expect(Math.max(...sizes)).toBe(Limits.roundOperationsMax)
+    expect(Math.max(...sizes)).toBe(Limits.syncOperationsMax)
   })
 )

@@ -1,4 +1,4 @@
-/** Rounds of several entries on a real engine, and what can happen in the middle of one (SPEC §9, §12). */
+/** Sync groups of several entries on a real engine, and what can interrupt one (SPEC §9, §12). */
 import { describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
@@ -92,7 +92,7 @@ const onOneNode = (
   )
 
 /** Starts 20 puts, and returns while the first 16 wait for the disk and the others wait in the queue. */
-const holdRound = Effect.fnUntraced(function* (gate: Gate) {
+const holdSyncGroup = Effect.fnUntraced(function* (gate: Gate) {
   yield* settled
   const before = yield* lastIndex
   gate.close()
@@ -103,11 +103,11 @@ const holdRound = Effect.fnUntraced(function* (gate: Gate) {
   return caller
 })
 
-describe("a round", () => {
+describe("a sync group", () => {
   onOneNode(
     "stores 16 entries with one sync, in the order of their requests",
     function* ({ gate }) {
-      const caller = yield* holdRound(gate)
+      const caller = yield* holdSyncGroup(gate)
       gate.openOnce()
       yield* settled
       expect(yield* plaintextValues).toEqual(valuesOf(16))
@@ -179,7 +179,7 @@ describe("a round", () => {
   )
 })
 
-describe("in the middle of a round", () => {
+describe("in the middle of a sync group", () => {
   it.effect("a cutover waits for the last entry, and no plaintext follows its marker", () =>
     Effect.gen(function* () {
       const { cluster, leader } = yield* elected()
@@ -240,8 +240,8 @@ describe("in the middle of a round", () => {
     })
   )
 
-  onOneNode("the append guard refuses the next round whole", function* ({ gate }) {
-    const caller = yield* holdRound(gate)
+  onOneNode("the append guard refuses the next sync group whole", function* ({ gate }) {
+    const caller = yield* holdSyncGroup(gate)
     yield* Effect.map(WrapFlag, (flag) => flag.set("cutoverProgram"))
     gate.open()
     expect(yield* Fiber.join(caller)).toEqual([
@@ -253,7 +253,7 @@ describe("in the middle of a round", () => {
   })
 
   it.effect(
-    "the limit on uncommitted bytes is reached: the round stays whole, and the next is refused",
+    "the limit on uncommitted bytes is reached: the sync group stays whole, and the next is refused",
     () =>
       Effect.gen(function* () {
         const { cluster, leader } = yield* elected({ settings: { uncommittedBytesMax: 100 } })
@@ -271,7 +271,7 @@ describe("in the middle of a round", () => {
   )
 
   onOneNode("the disk refuses the write: each request fails once", function* ({ disk, gate }) {
-    const caller = yield* holdRound(gate)
+    const caller = yield* holdSyncGroup(gate)
     disk.nextLogFault = new Error("no space left")
     gate.open()
     expect(yield* Fiber.join(caller)).toEqual(times(20, "NodeStopped"))
@@ -279,7 +279,7 @@ describe("in the middle of a round", () => {
   })
 
   onOneNode("the node shuts down: each request fails once", function* ({ close, gate }) {
-    const caller = yield* holdRound(gate)
+    const caller = yield* holdSyncGroup(gate)
     yield* close
     expect(yield* Fiber.join(caller)).toEqual(times(20, "NodeStopped"))
     yield* expectSettled(20)
