@@ -13,6 +13,7 @@
  */
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
+import * as Latch from "effect/Latch"
 import * as FailureMeaning from "../../domain/api/FailureMeaning.ts"
 import * as Backoff from "../../domain/Backoff.ts"
 import { CutoverInFlight, RotationOutcomeUnknown } from "../../domain/encryption/Errors.ts"
@@ -59,6 +60,35 @@ const pause = (attempt: number): Effect.Effect<void> =>
     : Effect.sleep(Backoff.millis(attempt - yieldsMax, pauseMillis))
 
 /**
+ * How many requests poll for the end of an election. Thousands of them would fill the thread, and so delay
+ * the election. The others form a crowd, which waits until a retry gets through.
+ */
+const pollersMax = 32
+/** The pollers may all give up. So the crowd as a whole also retries about this often. */
+const crowdGapMillis = 5
+
+/** Builds the pause of the requests that wait for an election, and the effect that ends it for the crowd. */
+const makeElectionPause = Effect.map(Latch.make(), (crowd) => {
+  const counts = { pollers: 0, crowd: 0 }
+  return {
+    wakeCrowd: crowd.release,
+    electionPause: (attempt: number): Effect.Effect<unknown> =>
+      Effect.uninterruptibleMask((restore) => {
+        const group = counts.pollers < pollersMax ? "pollers" : "crowd"
+        counts[group] += 1
+        const wait: Effect.Effect<unknown> =
+          group === "pollers"
+            ? pause(attempt)
+            : Effect.timeoutOption(crowd.await, pauseMillis.max + counts.crowd * crowdGapMillis)
+        return Effect.ensuring(
+          restore(wait),
+          Effect.sync(() => counts[group]--)
+        )
+      })
+  }
+})
+
+/**
  * Returns the retry policies. Each policy gives up on a permanent rejection, or after
  * `NodeConfig.proposalTimeoutMillis`, and then fails with the last rejection. If an earlier attempt had an
  * unknown outcome, the policy fails with that attempt's error instead.
@@ -68,6 +98,7 @@ export const make = Effect.gen(function* () {
   const barrier = yield* QuiescenceBarrier
   const { proposalTimeoutMillis } = yield* NodeConfig
   const withAbsent = yield* AbsentVoters.make
+  const { electionPause, wakeCrowd } = yield* makeElectionPause
   const now = () => RunningClock.nowMillisUnsafe(clock)
 
   /**
@@ -76,8 +107,12 @@ export const make = Effect.gen(function* () {
    */
   const awaitRetry = (refusal: unknown, attempt: number) => {
     const isHeldOff = refusal instanceof CutoverInFlight && barrier.state().isClosed
-    return isHeldOff ? barrier.opened : pause(attempt)
+    if (isHeldOff) return barrier.opened
+    return isTemporary(refusal, "election") ? electionPause(attempt) : pause(attempt)
   }
+  /** Returns the outcome of an attempt that needs no retry. */
+  const settle = <A, E>(outcome: Effect.Effect<A, E>, attempt: number): Effect.Effect<A, E> =>
+    attempt === 0 ? outcome : Effect.andThen(wakeCrowd, outcome)
 
   const retryWhile =
     (isPending: (error: unknown) => boolean) =>
@@ -86,10 +121,10 @@ export const make = Effect.gen(function* () {
         const deadline = now() + proposalTimeoutMillis
         let unknownOutcome: E | undefined
         const attemptFrom = (attempt: number): Effect.Effect<A, E, R> =>
-          Effect.catch(request, (refusal) => {
+          Effect.catch(attempt === 0 ? request : Effect.tap(request, wakeCrowd), (refusal) => {
             if (isPending(refusal) && isOpen(refusal)) unknownOutcome = refusal
             const remainingMillis = MonotonicClock.remainingMillis(deadline, now())
-            if (!isPending(refusal)) return Effect.fail(unknownOutcome ?? refusal)
+            if (!isPending(refusal)) return settle(Effect.fail(unknownOutcome ?? refusal), attempt)
             if (remainingMillis === 0) return Effect.fail(unknownOutcome ?? withAbsent(refusal))
             return awaitRetry(refusal, attempt).pipe(
               Effect.timeoutOption(remainingMillis),
@@ -125,7 +160,7 @@ export const make = Effect.gen(function* () {
                 isPending(answers[place]) && (isWhole || !FailureMeaning.isOfExpiry(answers[place]))
             )
             const remainingMillis = MonotonicClock.remainingMillis(deadline, now())
-            if (pending.length === 0) return Effect.succeed(answers)
+            if (pending.length === 0) return settle(Effect.succeed(answers), attempt)
             if (remainingMillis === 0) {
               const explained = new Map(
                 [...new Set(answers)].map((each) => [each, withAbsent(each)])

@@ -22,6 +22,7 @@ import * as QuiescenceBarrierLive from "../../../src/layers/cutover/QuiescenceBa
 import * as RetryPolicies from "../../../src/layers/front/RetryPolicies.ts"
 import * as NodeConfigLive from "../../../src/layers/node/NodeConfigLive.ts"
 import { QuiescenceBarrier } from "../../../src/services/cutover/QuiescenceBarrier.ts"
+import { settled, start } from "../../support/Fibers.ts"
 
 const timeoutMillis = 1_000
 const services = Layer.mergeAll(
@@ -211,5 +212,78 @@ describe("a node's retry policy for requests", () => {
         assert.instanceOf(yield* Effect.flip(duringElection(effect)), CutoverInFlight)
         assert.strictEqual(state.attempts, 1)
       }).pipe(Effect.provide(services))
+  )
+})
+
+describe("a crowd of requests that wait for an election", () => {
+  type Policies = Effect.Success<typeof RetryPolicies.make>
+  type Attempt = Effect.Effect<string, NotLeader>
+  const ways = {
+    single: ({ untilKnown }: Policies, attempt: Attempt) => Effect.asVoid(untilKnown(attempt)),
+    batch: ({ eachDuringCutover }: Policies, attempt: Attempt) =>
+      Effect.asVoid(
+        eachDuringCutover([0], () =>
+          Effect.match(attempt, { onFailure: (refusal) => [refusal], onSuccess: () => [undefined] })
+        )
+      )
+  }
+  const count = 300
+  const crowd = Effect.fnUntraced(function* (way: keyof typeof ways, attempt: Attempt) {
+    const policies = yield* RetryPolicies.make
+    const all = Effect.replicateEffect(Effect.result(ways[way](policies, attempt)), count, {
+      concurrency: "unbounded"
+    })
+    return yield* Effect.forkChild(all, { startImmediately: true })
+  })
+
+  it.effect.each(["single", "batch"] as const)(
+    "makes few attempts, and is served within one short pause of the election's end: %s",
+    (way) =>
+      Effect.gen(function* () {
+        const { effect, state } = request(new NotLeader({ leader: undefined }))
+        const fiber = yield* crowd(way, effect)
+        yield* settled
+        yield* TestClock.adjust(timeoutMillis / 2)
+        assert.isBelow(state.attempts, 8 * count)
+        state.isRefusing = false
+        yield* TestClock.adjust(50)
+        yield* settled
+        assert.isDefined(fiber.pollUnsafe())
+      }).pipe(Effect.provide(services))
+  )
+
+  it.effect.each([
+    Effect.succeed("done"),
+    Effect.fail(new NotLeader({ leader: 2 }))
+  ] as ReadonlyArray<Attempt>)("needs no clock if the election ends at once (case %#)", (answer) =>
+    Effect.gen(function* () {
+      const { effect, state } = request(new NotLeader({ leader: undefined }))
+      const fiber = yield* crowd("single", Effect.andThen(effect, answer))
+      state.isRefusing = false
+      assert.lengthOf(yield* Fiber.join(fiber), count)
+    }).pipe(Effect.provide(services))
+  )
+
+  it.effect("is served although the requests that arrived first were interrupted", () =>
+    Effect.gen(function* () {
+      const { untilKnown } = yield* RetryPolicies.make
+      const { effect, state } = request(new NotLeader({ leader: undefined }))
+      const fibers = yield* Effect.replicateEffect(start(untilKnown(effect)), 100)
+      yield* settled
+      yield* Fiber.interruptAll(fibers.slice(0, 50))
+      state.isRefusing = false
+      yield* TestClock.adjust(timeoutMillis / 4)
+      yield* settled
+      assert.isTrue(fibers.every((fiber) => fiber.pollUnsafe() !== undefined))
+    }).pipe(Effect.provide(services))
+  )
+
+  it.effect("fails at the time-out", () =>
+    Effect.gen(function* () {
+      const fiber = yield* crowd("single", Effect.fail(new NotLeader({ leader: undefined })))
+      yield* settled
+      yield* TestClock.adjust(timeoutMillis)
+      assert.isTrue((yield* Fiber.join(fiber)).every(({ _tag }) => _tag === "Failure"))
+    }).pipe(Effect.provide(services))
   )
 })
