@@ -96,3 +96,14 @@ it.effect(
       expect(waiter.pollUnsafe()).toBeDefined()
     }).pipe(Effect.provide(leasesOf(() => Effect.as(Effect.sleep(ttlMillis - 100), { ttlMillis }))))
 )
+
+it.effect("HeldLease keeps its lease if one renewal is answered late, but within the TTL", () => {
+  let count = 0
+  const lateOnce = () =>
+    Effect.as(Effect.sleep(count++ === 0 ? 0.8 * ttlMillis : 10), { ttlMillis })
+  return Effect.gen(function* () {
+    const held = yield* HeldLease.make({ ttlMillis })
+    yield* TestClock.adjust(3 * ttlMillis)
+    expect(held.isLost()).toBe(false)
+  }).pipe(Effect.provide(leasesOf(lateOnce)))
+})
