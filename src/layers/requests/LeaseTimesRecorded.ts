@@ -8,7 +8,7 @@
  * Proof: `test/layers/requests/LeaseRecords.test.ts`, the simulator.
  */
 import * as Effect from "effect/Effect"
-import * as Semaphore from "effect/Semaphore"
+import * as Latch from "effect/Latch"
 import { CutoverInFlight } from "../../domain/encryption/Errors.ts"
 import type { LeaseId, Term } from "../../domain/Ids.ts"
 import type { LeaseTimes } from "../../domain/lease/LeaseTimes.ts"
@@ -32,7 +32,21 @@ export const make = Effect.fnUntraced(function* (
   const applied = yield* AppliedState
   const barrier = yield* QuiescenceBarrier
   const coordinator = yield* Coordinator
-  const inTurn = (yield* Semaphore.make(1)).withPermits(1)
+  const isIdle = yield* Latch.make(true)
+  /**
+   * Runs `record` once no other entry is in progress, unless that entry has made it unnecessary. An entry's
+   * end wakes all callers together. A semaphore would wake one for each turn of the event loop.
+   */
+  const inTurn = (
+    record: Effect.Effect<void, ProposeFailure>,
+    isNeeded: () => boolean = () => true
+  ): Effect.Effect<void, ProposeFailure> =>
+    Effect.uninterruptibleMask((restore) => {
+      if (!isNeeded()) return Effect.void
+      return isIdle.closeUnsafe()
+        ? Effect.ensuring(restore(record), isIdle.open)
+        : restore(Effect.andThen(isIdle.await, inTurn(record, isNeeded)))
+    })
   /** The leases with a renewal that is not in the log yet. Their holders are waiting for an answer. */
   const renewals = new Set<LeaseId>()
   // Lease times must not be written while a cutover pauses writes. `coordinator.recordLeaseTimes` does not
@@ -42,17 +56,11 @@ export const make = Effect.fnUntraced(function* (
   const recordFull = Effect.flatMap(leading, (term) => {
     if (isClosed()) return Effect.fail(new CutoverInFlight({}))
     const leaseIds = [...renewals].slice(0, entryLeasesMax)
-    for (const leaseId of leaseIds) renewals.delete(leaseId)
     const leases = leaseIds.map((leaseId) => ({ leaseId, remainingMillis: 0 }))
-    return coordinator.recordLeaseTimes(leases, { term }).pipe(
-      Effect.andThen(Effect.sync(() => times.recordedFull(leaseIds))),
-      // On failure, return the leases to `renewals`, so that the next attempt includes them.
-      Effect.onError(() =>
-        Effect.sync(() => {
-          for (const leaseId of leaseIds) renewals.add(leaseId)
-        })
-      )
-    )
+    return Effect.map(coordinator.recordLeaseTimes(leases, { term }), () => {
+      times.recordedFull(leaseIds)
+      for (const leaseId of leaseIds) renewals.delete(leaseId)
+    })
   })
 
   return {
@@ -66,12 +74,12 @@ export const make = Effect.fnUntraced(function* (
     ),
     /**
      * Records a renewal, so that the next leader gives the lease its full time. Concurrent renewals are
-     * written as one log entry.
+     * written as one log entry. If that entry had no room for the lease, the caller must call again.
      */
     full: (leaseId: LeaseId) =>
       Effect.suspend(() => {
         renewals.add(leaseId)
-        return inTurn(Effect.suspend(() => (renewals.has(leaseId) ? recordFull : Effect.void)))
+        return inTurn(recordFull, () => renewals.has(leaseId))
       })
   }
 })

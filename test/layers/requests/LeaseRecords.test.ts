@@ -8,6 +8,7 @@ import * as Level from "../../../src/domain/level/Level.ts"
 import { MemoryDisk } from "../../../src/layers/storage/MemoryDisk.ts"
 import { ClusterAdmin } from "../../../src/services/administration/ClusterAdmin.ts"
 import { LevelLimit } from "../../../src/services/administration/LevelLimit.ts"
+import { RaftEngine } from "../../../src/services/engine/RaftEngine.ts"
 import { NodeConfig } from "../../../src/services/node/NodeConfig.ts"
 import { Leases } from "../../../src/services/requests/Leases.ts"
 import { settled, start } from "../../support/Fibers.ts"
@@ -116,6 +117,27 @@ describe("a lease whose remaining time was recorded in the log", () => {
       expect(yield* keep(1)).toEqual({ ttlMillis: 5_000 })
     }).pipe(Effect.provide(memoryNode({ disk })), timed)
   })
+
+  it.effect(
+    "is renewed together with the others, in a few entries and turns of the event loop",
+    () =>
+      Effect.gen(function* () {
+        yield* ready
+        yield* raise
+        const ids = Array.from({ length: 1_100 }, (_, at) => at + 1)
+        yield* Effect.forEach(ids, (id) => grant(id, 5_000), { concurrency: 256 })
+        yield* pass(3_000)
+        const engine = yield* RaftEngine
+        const { lastIndex } = engine.status()
+        const renewals = yield* start(Effect.forEach(ids, keep, { concurrency: "unbounded" }))
+        let turnCount = 0
+        for (; renewals.pollUnsafe() === undefined; turnCount++) yield* Effect.yieldNow
+        expect(renewals.pollUnsafe()).toMatchObject({ _tag: "Success" })
+        expect(turnCount).toBeLessThan(100)
+        // The first renewal does not wait for others, and an entry holds 1,024 leases.
+        expect(engine.status().lastIndex - lastIndex).toBeOneOf([2, 3])
+      }).pipe(Effect.provide(memoryNode({ disk: new MemoryDisk() })), timed)
+  )
 
   it.effect(
     "lasts its full TTL from a renewal, even under the next leader, if its `grant` call timed out and was retried",
