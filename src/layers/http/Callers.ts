@@ -1,7 +1,7 @@
 /**
  * Decides whether the gateway serves a caller: by its token or ticket, its role, and its shares.
  *
- * Proof: `test/layers/http/KvHttpServer.test.ts`, `test/layers/http/ShortWay.test.ts`.
+ * Proof: `test/layers/http/KvHttpServer.test.ts`, `ShortWay.test.ts`, `Callers.test.ts`.
  */
 import type { ServerResponse } from "node:http"
 import type { Socket } from "node:net"
@@ -22,10 +22,20 @@ import * as MemoryShares from "./MemoryShares.ts"
 import * as Tickets from "./Tickets.ts"
 import * as Tokens from "./Tokens.ts"
 
-/** The maximum number of concurrent requests per token. An open watch counts as one request. */
-const requestsMax = shareOf(LoopbackServer.connectionsMax)
+/**
+ * A holder loses its lease or blocks a lock if these short requests are refused. So they have their own
+ * shares, and a third of the connections, which open watches and lock waits cannot fill.
+ */
+const urgentEndpoints: ReadonlySet<string> = new Set(["keep", "leave", "revoke"])
+/** The maximum number of all other concurrent requests. An open watch counts as one request. */
+const allRequestsMax = (2 * LoopbackServer.connectionsMax) / 3
+/** The maximum number of concurrent requests per token. It may have as many urgent ones besides. */
+const requestsMax = shareOf(allRequestsMax)
 /** The maximum number of open watches per ticket. It leaves room for a page that reconnects. */
 const ticketWatchesMax = 4
+
+/** Selects the shares that a request uses. */
+type Kind = "ordinary" | "ticket" | "urgent"
 
 type Response = HttpServerResponse.HttpServerResponse
 
@@ -39,7 +49,7 @@ export interface Callers {
   /** Runs a handler, unless one of the caller's shares is used up. */
   readonly withinShares: <E, R>(
     rights: Tickets.Rights,
-    isTicket: boolean,
+    kind: Kind,
     handler: Effect.Effect<Response, E, R>
   ) => Effect.Effect<Response, E, R | HttpServerRequest.HttpServerRequest>
 }
@@ -65,27 +75,24 @@ export const layer = ({
     Effect.map(Tickets.HttpTickets, (tickets) => {
       const handleAs = <E, R>(
         rights: Tickets.Rights,
-        isTicket: boolean,
+        kind: Kind,
         handler: Effect.Effect<Response, E, R>
       ) =>
-        Effect.provideService(
-          withinShares(rights, isTicket, handler),
-          KvHttpApi.CallerRights,
-          rights
-        )
+        Effect.provideService(withinShares(rights, kind, handler), KvHttpApi.CallerRights, rights)
       return {
         ticket: (handler, { credential, endpoint }) => {
           const isWatch = endpoint.identifier === "watch"
           const rights = isWatch ? tickets.find(Redacted.value(credential)) : undefined
           if (rights === undefined) return Effect.fail(noTokenOrTicket)
-          return handleAs(rights, true, handler)
+          return handleAs(rights, "ticket", handler)
         },
         // The middleware tries the ticket first and the token second. If both are rejected, the caller gets
         // the error about the token.
         token: (handler, { credential, endpoint }) => {
           const token = authorize(Redacted.value(credential), endpoint.identifier)
           if (Result.isFailure(token)) return Effect.fail(token.failure)
-          return handleAs({ token: token.success }, false, handler)
+          const kind = urgentEndpoints.has(endpoint.identifier) ? "urgent" : "ordinary"
+          return handleAs({ token: token.success }, kind, handler)
         }
       }
     })
@@ -125,7 +132,19 @@ const tokenShareOf = (token: Tokens.Token): Share => ({
   refusal: `the token ${token.name} has reached its limit of ${requestsMax} concurrent requests: wait for a request to finish, or give each program its own token`
 })
 
-/** Tickets never use the share of their token, and together they leave half of the connections free. */
+const urgentShareOf = ({ name }: Tokens.Token): Share => ({
+  holder: `urgent requests of ${name}`,
+  countMax: requestsMax,
+  refusal: `the token ${name} has reached its limit of ${requestsMax} concurrent renewals and releases: wait for one to finish, or give each program its own token`
+})
+
+const gatewayShare: Share = {
+  holder: "gateway",
+  countMax: allRequestsMax,
+  refusal: `the gateway has reached its limit of ${allRequestsMax} concurrent requests: wait for a request to finish, or run another gateway`
+}
+
+/** Tickets never use the share of their token, and together they leave half of the requests to tokens. */
 const ticketSharesOf = ({ scope, token }: Tickets.Rights): ReadonlyArray<Share> => {
   const share = (holder: Share["holder"], countMax: number, name: string): Share => ({
     holder,
@@ -134,9 +153,15 @@ const ticketSharesOf = ({ scope, token }: Tickets.Rights): ReadonlyArray<Share> 
   })
   const common = [
     share(`tickets of ${token.name}`, requestsMax, "the tickets of one token"),
-    share("tickets", LoopbackServer.connectionsMax / 2, "all tickets")
+    share("tickets", allRequestsMax / 2, "all tickets")
   ]
   return scope === undefined ? common : [share(scope, ticketWatchesMax, "one ticket"), ...common]
+}
+
+const sharesOf: Readonly<Record<Kind, (rights: Tickets.Rights) => ReadonlyArray<Share>>> = {
+  ordinary: ({ token }) => [tokenShareOf(token), gatewayShare],
+  ticket: (rights) => [...ticketSharesOf(rights), gatewayShare],
+  urgent: ({ token }) => [urgentShareOf(token)]
 }
 
 const openResponses = new WeakMap<Socket, Set<() => void>>()
@@ -168,11 +193,11 @@ function makeShares(): Callers["withinShares"] {
       else counts.set(holder, count)
     }
   }
-  return (rights, isTicket, handler) =>
+  return (rights, kind, handler) =>
     Effect.withFiber((fiber) => {
       // A request that the short way has passed on to the router is already counted.
       if (fiber.getRef(MemoryShares.Current) !== undefined) return handler
-      const shares = isTicket ? ticketSharesOf(rights) : [tokenShareOf(rights.token)]
+      const shares = sharesOf[kind](rights)
       const full = shares.find(({ countMax, holder }) => (counts.get(holder) ?? 0) >= countMax)
       // The refusal is a response. After an error, the middleware would try the next credential instead.
       if (full !== undefined) {
@@ -185,7 +210,7 @@ function makeShares(): Callers["withinShares"] {
       // the count would never go down again.
       if (response.destroyed || response.req.socket.destroyed) return Effect.interrupt
       add(shares, 1)
-      const rooms = roomsOf(isTicket ? "tickets" : rights.token, response)
+      const rooms = roomsOf(kind === "ticket" ? "tickets" : rights.token, response)
       onClose(response, () => {
         add(shares, -1)
         rooms.release()

@@ -25,7 +25,7 @@ import { invariant } from "../../domain/Invariant.ts"
 import * as HttpConnections from "../socket/HttpConnections.ts"
 import * as HttpHost from "../socket/HttpHost.ts"
 
-export const connectionsMax = 1_024
+export const connectionsMax = 1_536
 /**
  * A request that meets the close of an idle connection fails, so the proxy must close first. By default,
  * nginx does so after 60 s, Traefik after 90 s, and Caddy after 120 s.

@@ -51,7 +51,7 @@ export const make =
               onSuccess: (payload) => KvHttpHandlers.put(store, call, payload)
             })
       // As on a route, a disconnect or the shutdown ends the handler.
-      return Effect.interruptible(withinShares({ token }, false, handler))
+      return Effect.interruptible(withinShares({ token }, "ordinary", handler))
     })
 
 /** A path without a query, and with a name that could be a key with every byte escaped. */

@@ -5,15 +5,23 @@ import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import * as Layer from "effect/Layer"
+import * as Stream from "effect/Stream"
 import * as SocketServer from "effect/socket/SocketServer"
 import * as PlainClient from "../../../scripts/processes/PlainClient.ts"
 import { TooManyProposals } from "../../../src/domain/engine/Errors.ts"
+import { LeaseId, type Revision } from "../../../src/domain/Ids.ts"
+import * as Span from "../../../src/domain/kv/Span.ts"
 import * as Limits from "../../../src/domain/Limits.ts"
+import * as SealogClient from "../../../src/layers/client/SealogClient.ts"
 import * as NodeFront from "../../../src/layers/front/NodeFront.ts"
 import * as NodeConfigLive from "../../../src/layers/node/NodeConfigLive.ts"
 import * as RpcServerSocket from "../../../src/layers/rpc/ServerSocket.ts"
 import type { NodeConfig } from "../../../src/services/node/NodeConfig.ts"
+import { KvStore } from "../../../src/services/requests/KvStore.ts"
+import { Leases } from "../../../src/services/requests/Leases.ts"
+import { Watch } from "../../../src/services/requests/Watch.ts"
 import * as Stub from "../../support/ProcessStubServices.ts"
+import { servedNodeAt } from "../../support/ServedNode.ts"
 
 const serve = (script: Stub.Script, settings: Partial<NodeConfig["Service"]> = {}) =>
   Layer.build(
@@ -101,3 +109,26 @@ describe("client requests at a busy node", () => {
     })
   )
 })
+
+it.live("a client renews and releases while its watches and key waits fill their limit", () =>
+  Effect.gen(function* () {
+    const { address } = yield* servedNodeAt({ settings: { clientRequestsMax: 4 } })
+    const client = yield* Layer.build(SealogClient.layer({ endpoints: [address], deadline: 0 }))
+    const [leases, store] = [Context.get(client, Leases), Context.get(client, KvStore)]
+    const { leaseId } = yield* leases.grant({
+      leaseId: LeaseId.make("a".repeat(32)),
+      ttlMillis: 60_000
+    })
+    const key = Buffer.from("job")
+    const from = ((yield* store.put(key, key, { lease: leaseId })).revision + 1) as Revision
+    const open = (isKeyWait: boolean) =>
+      Context.get(client, Watch)
+        .changes({ span: Span.only(key), from, isKeyWait, marks: true })
+        .pipe(Stream.toPull, Effect.flatten)
+    yield* Effect.forEach([true, false, true, false], open)
+    assert.match((yield* Effect.flip(open(true))).message, /limit of 4 running watches/)
+    yield* leases.keepAlive(leaseId)
+    assert.isTrue((yield* store.delete(key)).deleted)
+    assert.isTrue((yield* leases.revoke(leaseId)).wasThere)
+  })
+)
