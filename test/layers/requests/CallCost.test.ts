@@ -224,7 +224,7 @@ const all = <A, E, R>(count: number, each: (at: number) => Effect.Effect<A, E, R
     { concurrency: "unbounded", discard: true }
   )
 /** Half of these ids sort before the client's ids, and half behind them. */
-const otherId = (at: number) => `${at % 2 ? "ff" : "00"}${at.toString(16).padStart(30, "0")}`
+const otherId = (at: number) => (at % 2 ? "f" : "0").repeat(16) + at.toString(16).padStart(16, "0")
 
 const addNeighbours = (count: number) =>
   all(count, (at) =>
