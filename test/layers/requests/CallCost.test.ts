@@ -257,7 +257,7 @@ const scenes = {
 
 /** Counts the rows that the file returns, and the unflushed changes that a read finds or walks over. */
 function countRows() {
-  const counter = { rows: 0 }
+  const counter = { rows: 0, bytes: 0 }
   for (const { prototype } of [CheckedReader, SealedReader]) {
     const { get, range } = prototype
     vi.spyOn(prototype, "get").mockImplementation(function (this: never, ...query) {
@@ -267,6 +267,7 @@ function countRows() {
     vi.spyOn(prototype, "range").mockImplementation(function (this: never, ...query) {
       const rows = range.apply(this, query)
       counter.rows += rows.length
+      for (const { value } of rows) counter.bytes += value.length
       return rows
     })
   }
@@ -350,6 +351,28 @@ describe.each(["plaintext", "sealed"])("in a %s state", (format) => {
       })
   )
 })
+
+it.effect(
+  "the first pass over just deleted keys does not read their values from a sealed file",
+  () =>
+    Effect.gen(function* () {
+      const counter = countRows()
+      const value = new Uint8Array(10_000)
+      yield* onNode(
+        true,
+        Effect.gen(function* () {
+          yield* Effect.andThen(
+            all(50, (at) => Kv.put(`z/${at}`, value)),
+            flush
+          )
+          yield* all(50, (at) => Kv.delete(`z/${at}`))
+          counter.bytes = 0
+          expect((yield* range("z/")).entries).toMatchObject([{ key: text("z/~1") }])
+          expect(counter.bytes).toBeLessThan(value.length)
+        })
+      )
+    })
+)
 
 // One more exception. The sessions of callers without a grant share no prefix, so only a scan can count them.
 it.effect("opening a session reads each other session at most once, when 1,024 are open", () =>

@@ -3,6 +3,7 @@ import { expect, it } from "@effect/vitest"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
+import * as KvFrame from "../../../src/domain/api/KvFrame.ts"
 import { LeaseId } from "../../../src/domain/Ids.ts"
 import * as Limits from "../../../src/domain/Limits.ts"
 import type { SessionId } from "../../../src/domain/log/Request.ts"
@@ -10,6 +11,7 @@ import * as Kv from "../../../src/layers/program/Kv.ts"
 import { KvCompare, KvOperation } from "../../../src/layers/program/KvParts.ts"
 import { ClusterAdmin } from "../../../src/services/administration/ClusterAdmin.ts"
 import { Coordinator } from "../../../src/services/requests/Coordinator.ts"
+import { KvStore } from "../../../src/services/requests/KvStore.ts"
 import { Leases } from "../../../src/services/requests/Leases.ts"
 import { Telemetry } from "../../../src/services/telemetry/Telemetry.ts"
 import { settled, start } from "../../support/Fibers.ts"
@@ -24,8 +26,9 @@ const idOf = (at: number) => LeaseId.make(at.toString(16).padStart(32, "0"))
 const grant = (at: number, ttlMillis = 3_600_000) =>
   Leases.use(({ grant }) => grant({ leaseId: idOf(at), ttlMillis }))
 const revoke = (at: number) => Leases.use(({ revoke }) => revoke(idOf(at)))
-const putMany = (name: string, lease?: LeaseId) =>
-  Kv.txn({ onSuccess: listOf(128, (at) => KvOperation.put(`${name}/${at}`, "v", { lease })) })
+const putsOf = (name: string, lease?: LeaseId) =>
+  listOf(128, (at) => KvOperation.put(`${name}/${at}`, "v", { lease }))
+const putMany = (name: string, lease?: LeaseId) => Kv.txn({ onSuccess: putsOf(name, lease) })
 const putLarge = Kv.put("large", new Uint8Array(Limits.valueBytesMax))
 
 const setUp = Effect.gen(function* () {
@@ -50,6 +53,22 @@ const bursts = {
   "transactions of 128 puts": {
     calls: atOnce(40, (at) => putMany(`t${at}`)),
     appended: { entryCount: 1 + 3, queuedCount: 40 - 1 - 3 * 8 }
+  },
+  "such transactions in one frame": {
+    calls: KvStore.use(({ together }) =>
+      together!.writeAll(
+        listOf(40, (at) => {
+          const command = {
+            _tag: "Txn",
+            compares: [],
+            onSuccess: putsOf(`t${at}`),
+            onFailure: []
+          } as const
+          return { command, content: KvFrame.contentOf(command), session: undefined }
+        })
+      )
+    ),
+    appended: { entryCount: 3, queuedCount: 40 - 3 * 8 }
   },
   "revocations of leases with 640 keys": {
     before: atOnce(7, (at) =>
@@ -139,6 +158,22 @@ it.effect(
       yield* settled
       expect(depths.pendingCount()).toBe(0)
     })
+)
+
+it.effect("refused entries do not hold up the queue", () =>
+  Effect.gen(function* () {
+    const { cluster, leader } = yield* elected({ settings: { uncommittedBytesMax: 100 } })
+    cluster.network.fate = () => [200]
+    yield* start(
+      cluster.on(
+        leader,
+        atOnce(40, (at) => Effect.ignore(putMany(`t${at}`)))
+      )
+    )
+    const { counters } = Context.get(cluster.services(leader), Telemetry)
+    yield* until(() => counters.proposals.applied > 0)
+    yield* inTime(cluster.on(leader, Kv.put("a", "v")))
+  })
 )
 
 it.effect("an entry ends at most 1,024 expired leases, even if they have no keys", () =>
