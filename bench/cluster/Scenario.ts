@@ -10,7 +10,7 @@ export interface Options {
   /** The warm-up before any measurement, which lets the JIT compile the code. */
   readonly warmSeconds: number
   readonly writes: number
-  /** The `main.js` of other builds. Only `everyday` and the scenarios with many watchers measure them. */
+  /** The `main.js` of other builds. Only `everyday`, `neighbours` and those with many watchers use them. */
   readonly beside: ReadonlyArray<string>
 }
 

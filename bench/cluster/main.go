@@ -34,6 +34,9 @@ type question struct {
 	Call  string `json:"call"`
 	Url   string `json:"url"`
 	Token string `json:"token"`
+	// Count and GapMillis belong to a burst of Bursts.ts.
+	Count     int     `json:"count"`
+	GapMillis float64 `json:"gapMillis"`
 }
 
 func connected(endpoints ...string) *clientv3.Client {
@@ -92,6 +95,8 @@ func main() {
 			found = events(endpoint, asked)
 		case "locks":
 			found = locks(endpoint, asked)
+		case "neighbours":
+			found = neighbours(client, asked)
 		case "watch":
 			found = watching.begin(endpoint, asked)
 		case "change":
