@@ -16,6 +16,8 @@ export type Weigh = () => number
 
 /** Decrypting this many bytes, and keeping them for a retry, takes about as long as one operation. */
 const operationBytes = 8 * Limits.kibibyte
+/** A longer value counts as the largest, because reading it whole would cost half as much as applying. */
+const measuredBytesMax = 128 * Limits.kibibyte
 
 /** Ending a session also deletes its results. The most sessions of one entry fill a sync group. */
 export const ofSessions = (count: number): number =>
@@ -26,8 +28,9 @@ export function ofTxn(reader: StateReader, { compares, onFailure, onSuccess }: T
   let bytes = 0
   for (const part of [...compares, ...onSuccess, ...onFailure]) {
     const isRead = part._tag === "Get" || part._tag === "Value"
-    if (isRead && bytes <= Limits.answerBytesMax)
-      bytes += attempt(() => reader.get("kv", part.key))?.length ?? 0
+    if (!isRead || bytes > Limits.answerBytesMax) continue
+    const length = attempt(() => reader.get("kv", part.key, measuredBytesMax))?.length ?? 0
+    bytes += length < measuredBytesMax ? length : Limits.valueBytesMax
   }
   const count = compares.length + Math.max(1, onSuccess.length, onFailure.length)
   return count + Math.floor(bytes / operationBytes)
