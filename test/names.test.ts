@@ -29,6 +29,7 @@ const commands = commandsAt([]).map(({ flags, path, subcommands }) => ({
 /** The flags of other programs, for each page that uses them. */
 const foreignFlags: Readonly<Record<string, string>> = {
   "README.md": "--reset",
+  "docs/embed/develop.md": "--watch",
   "docs/embed/procedures.md": "--reset",
   "docs/embed/start.md": "--global --location",
   "docs/operate/data.md": "--from-key",
@@ -44,6 +45,7 @@ const foreignFlags: Readonly<Record<string, string>> = {
   "docs/operate/troubleshooting.md": "--previous",
   "docs/reference/library.md": `--dir --external --max-semi-space-size --platform ${codeOf("src/**/GcTuning.ts")}`,
   "docs/reference/npm-start.md": "--port --reset --verbose",
+  "docs/reference/run.md": "--init",
   // A benchmark declares a flag by its name in quotes, or as a field.
   "docs/reference/performance.md": matches(
     codeOf("bench/**/*.ts", "scripts/*.ts"),

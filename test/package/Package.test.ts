@@ -27,6 +27,8 @@ const consumer = join(folder, "consumer")
 const installed = join(consumer, "node_modules/sealog")
 
 const node = (...given: ReadonlyArray<string>) => run(consumer, process.execPath, ...given)
+/** The recipes keep their KEKs in the home directory, outside the project. */
+const newHome = () => mkdtempSync(join(folder, "home-"))
 const manifestOf = (path: string) => JSON.parse(readFileSync(join(path, "package.json"), "utf8"))
 
 const program = `
@@ -358,16 +360,13 @@ describe("the npm package, installed in another project,", () => {
   it("runs the first program of its README, which encrypts a node and finds no plaintext left", async () => {
     // The examples leave files in the consumer's `data`, which the audit would report.
     const cwd = mkdtempSync(join(folder, "readme-"))
-    await run(
-      cwd,
-      process.execPath,
-      join(installed, "dist/main.js"),
-      "kek",
-      "generate",
-      "--out",
-      "kek"
-    )
-    const runReadme = () => run(cwd, process.execPath, join(consumer, "readme.ts"))
+    const HOME = newHome()
+    await node(join(installed, "dist/main.js"), "kek", "generate", "--out", join(HOME, "app.kek"))
+    const runReadme = () =>
+      ProgramRun.run(process.execPath, [join(consumer, "readme.ts")], {
+        cwd,
+        variables: { ...ProgramRun.keepsCompiled, HOME }
+      })
     const first = await runReadme()
     expect(first.code, first.stderr).toBe(0)
     expect(LoadWarnings.without(first.stdout + first.stderr)).toMatch(
@@ -383,13 +382,14 @@ describe("the npm package, installed in another project,", () => {
   }) => {
     const cwd = mkdtempSync(join(consumer, "members-"))
     const ports = await Effect.runPromise(keptPorts(3))
-    writeFileSync(join(cwd, "kek"), Buffer.alloc(32, 1), { mode: 0o600 })
+    const env = { ...process.env, HOME: newHome() }
+    writeFileSync(join(env.HOME, "app.kek"), Buffer.alloc(32, 1), { mode: 0o600 })
     const text = readmeMember.replace(/:727(\d)/g, (_, digit) => `:${ports[digit - 1]}`)
     writeFileSync(join(cwd, "main.ts"), text)
     /** Returns what each member prints after `clean:`, or all its output if it exits. */
     const start = async (...names: ReadonlyArray<string>) => {
       const members = names.map((name) =>
-        spawn(process.execPath, ["main.ts", name], { cwd, signal })
+        spawn(process.execPath, ["main.ts", name], { cwd, env, signal })
       )
       const exits = members.map((member) => once(member, "close"))
       const verdicts = members.map(
@@ -415,10 +415,40 @@ describe("the npm package, installed in another project,", () => {
     expect(await start("n1", "n2")).toEqual(["false", "false"])
   })
 
+  it("runs the recipes of docs/embed/develop.md, which reload a node, seed it and list its keys", async () => {
+    const cwd = mkdtempSync(join(consumer, "develop-"))
+    const [list, seed, reload] = Array.from(
+      Manual.page("embed/develop").matchAll(/^```(?:js|sh)\n(.*?)^```$/gms),
+      ([, text]) => text!
+    )
+    const commandLine = [join(installed, "dist/main.js"), ...list!.trim().split(" ").slice(1)]
+    writeFileSync(join(cwd, "seed.js"), seed!)
+    writeFileSync(
+      join(cwd, "main.js"),
+      `import { execFile } from "node:child_process"
+      import { promisify } from "node:util"
+      import { Layer, ManagedRuntime } from "effect"
+      import { KekProviderNone, Kv, Member, NodeName, Sealog } from "sealog"
+      for (const kind of [Sealog, Member]) {
+        const node = kind.layerKv({ directory: "data", nodeName: NodeName.make("n1") })
+        const layer = Layer.provide(node, KekProviderNone.layer)
+        ${reload}
+        await runtime.runPromise(Kv.put("user/bob", "Bob"))
+      }
+      for (const line of [["seed.js"], ${JSON.stringify(commandLine)}])
+        console.log((await promisify(execFile)(process.execPath, line)).stdout)
+      await runtime.dispose()`
+    )
+    const { stderr, stdout } = await run(cwd, process.execPath, "main.js")
+    expect(stdout, stderr).toMatch(/user\/ada\s+Ada\s+user\/bob\s+Bob/)
+  })
+
   it.each(embedding)(
     "runs a program from docs/embed, which prints the documented output: $printed.0",
     async ({ name, printed }) => {
-      const { code, stderr, stdout } = await node(name)
+      const options = { cwd: consumer, variables: { ...ProgramRun.keepsCompiled, HOME: newHome() } }
+      const { code, stderr, stdout } = await ProgramRun.run(process.execPath, [name], options)
+      expect(globSync("*.kek*", { cwd: consumer })).toEqual([])
       const lines = [...stdout.split("\n"), `exit code ${code}`]
       const expected = printed.some((line) => line.startsWith("exit code"))
         ? printed
