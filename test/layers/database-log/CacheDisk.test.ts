@@ -37,8 +37,7 @@ const setUp = Effect.gen(function* () {
     Effect.provideService(Clock.Clock, clock),
     Effect.provideService(CacheWatch, (store) => void watched.push(store))
   )
-  const { flush, stage, writeWaitMillis } = Context.get(node, StateStore)
-  expect(watched).toMatchObject([{ writeWaitMillis }])
+  const { flush, stage } = Context.get(node, StateStore)
   yield* flush
   /** Lets the time pass within one turn of the event loop, in which no write can end. */
   const reportsAfter = (seconds: number) => {
@@ -46,7 +45,14 @@ const setUp = Effect.gen(function* () {
     const { offer } = Effect.runSync(SeatNotice.of(node))
     return [Context.get(node, NodeStatus).read().isDiskStuck, offer?.isDamaged]
   }
-  return { database, flush, reportsAfter, stage, write: Effect.provideContext(put("a", "1"), node) }
+  return {
+    database,
+    flush,
+    reportsAfter,
+    stage,
+    watched,
+    write: Effect.provideContext(put("a", "1"), node)
+  }
 })
 
 const sound = [undefined, undefined]
@@ -68,7 +74,7 @@ it.live(
   "a holder is stuck too if the write belongs to a staged state, as in a restore or a scrub",
   () =>
     Effect.gen(function* () {
-      const { reportsAfter, stage } = yield* setUp
+      const { reportsAfter, stage, watched } = yield* setUp
       const staging = yield* stage
       const rows = [{ table: "kv", key: Buffer.from("a"), value: Buffer.alloc(64) }] as const
       yield* staging.write(rows)
@@ -76,6 +82,9 @@ it.live(
       // The write starts in a microtask, and ends in a later turn of the event loop.
       yield* Effect.promise(async () => {})
       expect(reportsAfter(10)).toEqual([true, true])
+      expect(watched[0]?.writeWaitMillis?.(), "an opening sees it too").toBeGreaterThanOrEqual(
+        10_000
+      )
       yield* Fiber.join(completing)
       expect(reportsAfter(60)).toEqual(sound)
     })

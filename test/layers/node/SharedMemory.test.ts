@@ -81,7 +81,7 @@ describe("a node with a directory frees the entries that it has applied", () => 
     discard: true
   })
 
-  /** The database is in this process too. So the test subtracts its entries. */
+  /** The database is in this process too. So it stores copies, which the test subtracts. */
   const setUp = Effect.gen(function* () {
     const database = new MemoryDatabase()
     const shared = yield* Effect.provide(SharedLog, SharedLogMemory.layer({ database, log: "log" }))
@@ -94,7 +94,16 @@ describe("a node with a directory frees the entries that it has applied", () => 
       const ownBytes = (yield* bufferBytes) - before - entryCount * mebibyte
       expect(ownBytes).toBeLessThan((entryCount * mebibyte) / 2)
     })
-    const below = [Layer.succeed(SharedLog, shared), kek(), Logger.layer([])] as const
+    const append: typeof shared.append = (write) =>
+      shared.append({
+        ...write,
+        entries: write.entries.map((entry) => ({ ...entry, data: Buffer.from(entry.data) }))
+      })
+    const below = [
+      Layer.succeed(SharedLog, { ...shared, append }),
+      kek(),
+      Logger.layer([])
+    ] as const
     return { below, directory, expectFreed }
   })
 
