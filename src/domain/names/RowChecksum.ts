@@ -52,15 +52,18 @@ export function hasSoundHead(table: StoredTable, { key, value }: Row): boolean {
   return stored.length >= overheadBytes && stored.readUInt32BE(0) === headOf(table, key, stored)
 }
 
-/** Reads and verifies one row. If `bytesMax` is at most the size of a header, only the head is verified. */
+/** Reads and verifies one row. With `bytesMax`, it reads only that much, and verifies only the head. */
 export function read(
   stored: StoredReader,
   table: Table,
   key: Uint8Array,
   bytesMax?: number
 ): Row | undefined {
-  const isWhole = bytesMax === undefined || bytesMax > Value.headerBytesMax
-  const value = stored.get(table, key, isWhole ? undefined : overheadBytes + Value.headerBytesMax)
+  const isWhole = bytesMax === undefined
+  const storedBytesMax = isWhole
+    ? undefined
+    : overheadBytes + Math.max(bytesMax, Value.headerBytesMax)
+  const value = stored.get(table, key, storedBytesMax)
   if (value === undefined) return undefined
   if (isWhole) return verified(table, { key, value })
   const row = { key, value: value.subarray(overheadBytes, overheadBytes + bytesMax) }
