@@ -38,8 +38,8 @@ const foreignFlags: Readonly<Record<string, string>> = {
     --plaintext --plaintext-file --query`,
   "docs/operate/kubernetes.md": `--current --dry-run --for --force --from-file --namespace --patch-file --previous
     --replicas --timeout --wait`,
-  "docs/operate/kubernetes-database.md": `--core --custom --exclude --for --from-file --image --profile
-    --replicas --tail --timeout`,
+  "docs/operate/kubernetes-database.md": `--core --custom --delete-emptydir-data --exclude --for --from-file
+    --image --no-owner --profile --replicas --single-transaction --tail --timeout`,
   "docs/operate/monitor.md": "--collector",
   "docs/operate/systemd.md": "--collector --now --reference",
   "docs/operate/troubleshooting.md": "--previous",
