@@ -34,7 +34,7 @@ const lockStopped = (directory: string) =>
     DataDirectoryFailure: () => Effect.void,
     DataDirectoryLocked: () =>
       new StartRefused({
-        message: `a node still runs in ${directory}, so nothing was removed; stop the earlier \`npm start\` with Ctrl-C`
+        message: `a node still runs in ${directory}, so nothing was removed; stop the earlier \`npm start\` with Ctrl-C, or end its script \`scripts/start.ts\` and its nodes`
       })
   })
 
