@@ -169,8 +169,14 @@ const hold = Effect.fnUntraced(function* <A, C, E>(
   const ousted = Effect.flatMap(Fiber.join(beats), () => Effect.fail(new SeatLost({ offer })))
   // The previous holder closes at its next beat. It can then finish its requests, and free a shared address.
   if (wasOffered) yield* Effect.sleep(2 * Seat.beatMillis)
+  const { log } = instance.witness
+  // A disk can hold up the opening until the seat has lapsed. The lead would then fence the next holder.
+  const lead: typeof log.lead = Effect.fnUntraced(function* (own) {
+    while (!(yield* turn.beat(notice))) yield* Effect.sleep(Seat.beatMillis)
+    return yield* log.lead(own)
+  })
   const opening = layer.pipe(
-    Layer.provide(Layer.succeed(SharedLog, instance.witness.log)),
+    Layer.provide(Layer.succeed(SharedLog, { ...log, lead })),
     Layer.build,
     Effect.provideService(CacheWatch, (store) => {
       cache = store

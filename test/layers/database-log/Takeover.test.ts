@@ -368,6 +368,31 @@ describe("a holder whose disk hangs", () => {
     expect([opening.turnCount, fit.turnCount]).toEqual([1, 1])
   })
 
+  it("does not fence its successor if it wakes up between its claim and its lead", function* (service) {
+    service.wrapSeat = (seat) => ({
+      ...seat,
+      keep: (beat) => Effect.andThen(Effect.sleep(100), seat.keep(beat))
+    })
+    let isFrozen = true
+    // A frozen file system blocks the whole thread, and so the beats too.
+    service.wrapLog = (log, instance) => ({
+      ...log,
+      head: Effect.suspend(() => {
+        if (isFrozen && instance.lines.of("SeatTaken").length > 0) instance.awake.closeUnsafe()
+        return log.head
+      })
+    })
+    const frozen = yield* service.start()
+    yield* pass(1)
+    service.wrapLog = (log) => log
+    const fit = yield* service.holder()
+    const { lead } = service.head
+    isFrozen = false
+    yield* Effect.andThen(frozen.awake.open, pass(5))
+    expect([service.head.lead, frozen.lines.of("SeatLost").length]).toEqual([lead, 1])
+    yield* fit.put("a")
+  })
+
   it("keeps its seat if each write ends within 10 s", function* (service) {
     const [holder, standby] = [yield* service.holder(), yield* service.standby()]
     const slowWrite = Effect.all([holder.disk.close, pass(9), holder.disk.open, pass(1.1)])
