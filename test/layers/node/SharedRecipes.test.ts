@@ -322,7 +322,7 @@ it.live(
       const { folder, path } = yield* programOf(
         Manual.blocksOf("embed/encryption", "Encrypting a running node")[0]!
       )
-      const options = { cwd: folder, variables: ProgramRun.keepsCompiled }
+      const options = { cwd: folder, variables: { ...ProgramRun.keepsCompiled, HOME: folder } }
       const { code, stderr } = yield* Effect.promise(() =>
         ProgramRun.run(process.execPath, [path], options)
       )
@@ -332,6 +332,6 @@ it.live(
         yield* runProcedure(restoreSnapshot({ from, directory, nodeName }))
         const restored = Effect.provide(Kv.getText("a"), Sealog.layerKv({ directory, nodeName }))
         expect(yield* restored).toBe("written in plaintext")
-      }).pipe(Effect.provide(KekProviderFile.layer({ path: join(folder, "old.kek") })))
+      }).pipe(Effect.provide(KekProviderFile.layer({ path: join(folder, "own.kek.old") })))
     }).pipe(Effect.provideService(References.MinimumLogLevel, "None"))
 )
