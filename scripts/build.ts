@@ -12,7 +12,7 @@
  * - `sealog-client` is a package of its own. Sealog's tarball leaves that folder out.
  *
  * The output depends only on the sources and `package-lock.json`, not on the time or the checkout's path.
- * Proof: `test/package/Package.test.ts`, `test/package/Tarballs.test.ts`.
+ * Proof: `test/package/Package.test.ts`, `test/package/TarballSuite.ts`.
  */
 import { spawnSync } from "node:child_process"
 import {

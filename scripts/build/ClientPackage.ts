@@ -2,7 +2,7 @@
  * Writes the package `sealog-client`: the entry `sealog/client` without LMDB, the command and the examples.
  *
  * Its manifest is derived from Sealog's manifest, so the two packages have the same version and accept the
- * same versions of Node and Effect. Proof: `test/package/Tarballs.test.ts`.
+ * same versions of Node and Effect. Proof: `test/package/TarballSuite.ts`.
  */
 import { cpSync, readFileSync, writeFileSync } from "node:fs"
 import { dirname, join } from "node:path"

@@ -8,7 +8,7 @@
  * - `installed`: npm installs it. The version is that of `package-lock.json`; npm may choose a later one.
  * - `peer`: the user's program provides it, in the range that `sealog:range` gives.
  *
- * Proof: `test/package/Tarballs.test.ts`.
+ * Proof: `test/package/TarballSuite.ts`.
  */
 import { hash } from "node:crypto"
 import { writeFileSync } from "node:fs"

@@ -19,6 +19,7 @@ import * as Consumer from "./Consumer.ts"
 import * as GitInstall from "./GitInstall.ts"
 import * as Results from "./Results.ts"
 import * as Tarball from "./Tarball.ts"
+import { tarballSuite } from "./TarballSuite.ts"
 
 const { root, run, tsc } = Consumer
 const folder = mkdtempSync(join(tmpdir(), "sealog-package-"))
@@ -112,15 +113,15 @@ const embedding = printing.filter((program) => !isClient(program))
 
 const chunkPath = /^dist\/library\/[\w-]+-[\w-]{8}\.js$/
 
+let tarballs: Tarball.Tarballs
 let packed: ReadonlyArray<string> = []
 /** The packages that the consumer has besides. */
 let needed: ReadonlyArray<string> = []
 
 beforeAll(async () => {
-  await Tarball.build(source)
-  const tarball = await Tarball.pack(source)
-  packed = tarball.files
-  await Tarball.unpack(tarball, installed)
+  tarballs = await Tarball.buildBoth(source)
+  packed = tarballs.sealog.files
+  await Tarball.unpack(tarballs.sealog, installed)
   const { dependencies, peerDependencies } = manifestOf(installed)
   needed = Object.keys({ ...dependencies, ...peerDependencies }).filter(
     // Only programs with a token or a database install these.
@@ -280,6 +281,8 @@ describe("the npm package", () => {
     expect(packed.filter((path) => path.includes("node_modules"))).toEqual([])
   })
 })
+
+describe("the two tarballs:", () => tarballSuite(() => tarballs))
 
 describe("the npm package, installed in another project,", () => {
   // npm builds the whole package in one call. Beside the examples, that can take as long as the hang limit.

@@ -10,24 +10,33 @@ export interface Tarball {
   readonly files: ReadonlyArray<string>
 }
 
+export interface Tarballs {
+  readonly sealog: Tarball
+  readonly client: Tarball
+}
+
 const inputs = [
   ...["package.json", "package-lock.json", "tsconfig.json", "tsconfig.build.json"],
   ...["README.md", "CONTRIBUTING.md", "SECURITY.md", "LICENSE", "docs"],
   ...["src", "examples", "deploy", "scripts/build.ts", "scripts/build"]
 ]
 
-/** Copies the build's inputs to the new folder `source`, and builds there. */
-export async function build(source: string, options: ProgramRun.Options = {}): Promise<void> {
+/** Copies the build's inputs to the new folder `source`, and builds and packs both packages there. */
+export async function buildBoth(
+  source: string,
+  options: ProgramRun.Options = {}
+): Promise<Tarballs> {
   mkdirSync(source, { recursive: true })
   for (const name of inputs) cpSync(join(root, name), join(source, name), { recursive: true })
   symlinkSync(join(root, "node_modules"), join(source, "node_modules"))
   const script = join(source, "scripts/build.ts")
   const ended = await ProgramRun.run(process.execPath, [script], { cwd: source, ...options })
   expect(ended).toEqual({ code: 0, stdout: "", stderr: "" })
+  return { sealog: await pack(source, "."), client: await pack(source, "./dist/sealog-client") }
 }
 
 /** Packs the package in `folder` of a copy that is built. */
-export async function pack(source: string, folder = "."): Promise<Tarball> {
+async function pack(source: string, folder: string): Promise<Tarball> {
   const ended = await run(source, "npm", "pack", folder, "--ignore-scripts", "--json", "--offline")
   expect(ended.code, ended.stderr).toBe(0)
   const [{ filename, files }] = JSON.parse(ended.stdout)
