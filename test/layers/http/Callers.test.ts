@@ -52,6 +52,8 @@ const served = Effect.gen(function* () {
       calls.push(call.on("error", () => resolve(false)).end(JSON.stringify(body)))
     })
   return {
+    ticketOf: (at: number) =>
+      Effect.promise(async () => (await ask("POST /v1/tickets", {}, headersOf(at))).body.ticket),
     /** Sends the request until the gateway refuses it. Returns how many stay open. */
     fill: (...call: Parameters<typeof open>) =>
       Effect.promise(async () => {
@@ -74,12 +76,14 @@ const urgent = [
 
 it.live("a token renews and releases, while watches and lock waits fill every other share", () =>
   Effect.gen(function* () {
-    const { fill, statusesOf } = yield* served
+    const { fill, statusesOf, ticketOf } = yield* served
+    const ticket = yield* ticketOf(4)
     expect(yield* fill(0, "POST", "/v1/locks/job", { lease: stuck })).toBe(256)
     expect(yield* statusesOf(0, urgent)).toEqual([200, 200, 200])
 
     const counts = yield* Effect.forEach([1, 2, 3, 4], (at) => fill(at, "GET", "/v1/watch"))
     expect(counts).toEqual([256, 256, 256, 0])
+    expect(yield* statusesOf(4, [`GET /v1/watch?ticket=${ticket}`])).toEqual([503])
     for (const at of [0, 1, 4]) {
       expect(yield* statusesOf(at, [...urgent, "GET /v1/keys/a"])).toEqual([200, 200, 200, 503])
     }

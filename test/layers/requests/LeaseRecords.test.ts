@@ -139,6 +139,20 @@ describe("a lease whose remaining time was recorded in the log", () => {
       }).pipe(Effect.provide(memoryNode({ disk: new MemoryDisk() })), timed)
   )
 
+  it.effect("can be renewed after the entry of an earlier renewal has failed", () =>
+    Effect.gen(function* () {
+      const { cluster, leader } = yield* founded
+      yield* inTime(cluster.on(leader, grant(1, 30_000)))
+      yield* pass(16_000)
+      cluster.network.fate = (message) =>
+        message._tag === "Append" && message.entries.length > 0 ? [] : [0]
+      const failure = yield* inTime(Effect.flip(cluster.on(leader, keep(1))))
+      expect(failure).toMatchObject({ _tag: "ProposalTimedOut" })
+      cluster.network.fate = () => [0]
+      expect(yield* inTime(cluster.on(leader, keep(1)))).toEqual({ ttlMillis: 30_000 })
+    }).pipe(timed)
+  )
+
   it.effect(
     "lasts its full TTL from a renewal, even under the next leader, if its `grant` call timed out and was retried",
     () =>
