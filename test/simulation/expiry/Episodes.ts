@@ -1,7 +1,9 @@
 /** Episodes in which keys expire under wrong clocks and other faults (SPEC §28). Proof: `Expiry.test.ts`. */
+import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Random from "effect/Random"
+import { SpaceLow } from "../../../src/domain/engine/Errors.ts"
 import type { Client } from "../../../src/layers/operations/ProcedureClient.ts"
 import type { Scene } from "../damage/Scene.ts"
 import { tasks } from "../operators/Tasks.ts"
@@ -95,19 +97,30 @@ const operate = Effect.fnUntraced(function* (scene: Scene) {
     what: string,
     task: (client: Client) => Effect.Effect<unknown, unknown>
   ) {
+    let failure: unknown
     for (let count = 0; count < 20; count++) {
       yield* rest
       const exit = yield* scene.ask(world.pick(members)!, task)
-      world.log(`${what} ends: ${exit._tag}`)
-      if (Exit.isSuccess(exit)) return world.findings.reach(what)
+      failure = Exit.isSuccess(exit) ? undefined : Cause.squash(exit.cause)
+      world.log(`${what} ends: ${failure ?? "done"}`)
+      if (Exit.isSuccess(exit)) {
+        world.findings.reach(what)
+        return true
+      }
     }
-    world.findings.violated("liveness", `no ${what} succeeds`)
+    // The clients keep adding data. If faults delay the cutover, a small quota rightly refuses it from then on.
+    if (failure instanceof SpaceLow && failure.quota?.isEstimate)
+      world.findings.reach(`${what} refused by the quota`)
+    else world.findings.violated("liveness", `no ${what} succeeds: ${failure}`)
+    return false
   })
-  if (!world.program.founding?.isSealed)
-    yield* insist("cutover", (client) => tasks.encrypt(stage, client))
-  yield* insist("rewrite", (client) =>
-    Effect.andThen(client.rotateDek({ purpose: "storage" }), client.rewrite)
-  )
+  const isSealed =
+    world.program.founding?.isSealed ||
+    (yield* insist("cutover", (client) => tasks.encrypt(stage, client)))
+  if (isSealed)
+    yield* insist("rewrite", (client) =>
+      Effect.andThen(client.rotateDek({ purpose: "storage" }), client.rewrite)
+    )
   yield* rest
   if (members.length > 1) yield* scene.loseFile(world.pick(members)!)
 })
