@@ -20,6 +20,8 @@ import type { World } from "./World.ts"
 export class MembershipFaults {
   private readonly world: World
   private joinedCount = 0
+  /** The members whose removal was proposed. It may apply before another fault's proposal arrives. */
+  private readonly leavingIds = new Set<MemberId>()
   /** A pending `endUnheard` fault, which waits for the end of a joint configuration. */
   private unheard: { readonly millis: number; readonly struck: Struck } | undefined
   /** The newest entry that ends a joint configuration. */
@@ -194,9 +196,12 @@ export class MembershipFaults {
   removes(name: string, struck: Struck): Effect.Effect<void> {
     return this.proposeChanges(({ byId, configuration: { voters } }) => {
       const row = [...byId.values()].find(({ nodeName }) => nodeName === name)
+      if (row === undefined) return undefined
       // Never drop below three voters. Other tests cover smaller clusters.
-      const isNeeded = row !== undefined && voters.includes(row.id) && voters.length <= 3
-      return row === undefined || isNeeded ? undefined : [{ action: "remove", member: row.id }]
+      const staying = voters.filter((id) => id !== row.id && !this.leavingIds.has(id))
+      if (voters.includes(row.id) && staying.length < 3) return undefined
+      this.leavingIds.add(row.id)
+      return [{ action: "remove", member: row.id }]
     }, struck)
   }
 

@@ -108,7 +108,7 @@ const operate = Effect.fnUntraced(function* (scene: Scene) {
         return true
       }
     }
-    // The clients keep adding data. If faults delay the cutover, a small quota rightly refuses it from then on.
+    // The clients keep adding data, so a small quota rightly refuses a cutover that faults have delayed.
     if (failure instanceof SpaceLow && failure.quota?.isEstimate)
       world.findings.reach(`${what} refused by the quota`)
     else world.findings.violated("liveness", `no ${what} succeeds: ${failure}`)
