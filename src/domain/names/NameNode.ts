@@ -73,6 +73,8 @@ export function encodeId(id: number): Buffer {
   return bytes
 }
 
+export const decodeId = (bytes: Buffer): number => bytes.readUIntBE(0, idBytes)
+
 /**
  * Searches for `name`, starting at the entry `first`, and returns its position. If the name is absent,
  * returns the negative number `~position`, where `position` is the place to insert it.
@@ -136,6 +138,12 @@ export function entriesOf(content: Content): Array<Entry> {
   return entries
 }
 
+export function entryCountOf(content: Content): number {
+  let count = 0
+  for (const part of content) count += "name" in part ? 1 : part.until - part.from
+  return count
+}
+
 /** Returns the encoded size of an entry or a slice. */
 export function partBytesOf(part: Entry | Slice): number {
   if ("name" in part) return endBytes + part.data.length + part.name.length
@@ -156,11 +164,9 @@ export function bytesOf(content: Content): number {
  * the pool's whole block in memory.
  */
 export function encode(level: number, content: Content): Buffer {
-  let count = 0
-  for (const part of content) count += "name" in part ? 1 : part.until - part.from
   const target = Buffer.allocUnsafeSlow(bytesOf(content))
-  target[0] = level
-  target.writeUInt16BE(count, 1)
+  target.writeUInt8(level)
+  target.writeUInt16BE(entryCountOf(content), 1)
   const names = namesOffsetOf(target)
   let at = 0
   let end = 0

@@ -1,12 +1,14 @@
 /** SPEC §8: the name tree agrees with a sorted list, and keeps exactly the nodes that it needs. */
+
 import { describe, expect, it } from "vitest"
 import * as NameNode from "../../../src/domain/names/NameNode.ts"
 import * as NameTree from "../../../src/domain/names/NameTree.ts"
 import { keyText } from "../../../src/domain/state/Changes.ts"
+import * as Awkward from "../../support/AwkwardData.ts"
 import { type SeededNumbers, seededNumbers } from "../../support/SeededNumbers.ts"
 
 const nameBytesMax = 1_101
-const bytesOf = (text: string) => Buffer.from(text, "latin1")
+const { bytesOf } = Awkward
 
 /** A tree beside the map that it must agree with. Names and data are Latin-1 texts. */
 class Tree implements NameTree.WritableNodes {
@@ -71,9 +73,11 @@ class Tree implements NameTree.WritableNodes {
       if (reached.has(id)) faults.push(`${id} has two parents`)
       reached.add(id)
       if (NameNode.levelOf(node) !== level) faults.push(`${id} is on the wrong level`)
-      if (node.length > this.nodeBytesMax && count > 2) faults.push(`${id} is too large`)
+      // A last entry stays in a full node rather than alone.
+      if (count > 3 && NameNode.bytesOf([{ node, from: 0, until: count - 1 }]) > this.nodeBytesMax)
+        faults.push(`${id} is too large`)
       if (count === 0 && id !== NameTree.rootId) faults.push(`${id} is empty`)
-      if (count < 2 && id === NameTree.rootId && level > 0) faults.push("the root has one child")
+      if (count < 2 && level > 0) faults.push(`${id} has one child`)
       for (let at = 0; level > 0 && at < count; at++) visit(NameNode.childAt(node, at), level - 1)
     }
     visit(NameTree.rootId, this.height - 1)
@@ -86,14 +90,8 @@ class Tree implements NameTree.WritableNodes {
   }
 }
 
-/** Few letters, so that names often share a prefix or are the prefix of another name. */
-function drawName({ below }: SeededNumbers, longShare: number): string {
-  const letters = (count: number) =>
-    Array.from({ length: count }, () => "\x00a\x7f\x80\xff"[below(5)]).join("")
-  if (below(100) >= longShare) return letters(1 + below(9))
-  const length = below(2) === 0 ? nameBytesMax : 10 + below(nameBytesMax - 10)
-  return letters(2) + "x".repeat(length - 6) + letters(4)
-}
+const drawName = (numbers: SeededNumbers, longShare: number): string =>
+  Awkward.key(numbers, numbers.below(100) < longShare ? nameBytesMax : 9)
 
 const dataOf = (number: number) => String(number).padStart(NameNode.leafDataBytes, "0")
 
@@ -104,8 +102,7 @@ function drawBatch(tree: Tree, numbers: SeededNumbers, longShare: number) {
   const kind = below(10)
   if (kind < 2) {
     // Removes a run of neighbours, or all of that run but a few.
-    const from = below(2) * below(names.length)
-    const run = names.slice(from, below(3) === 0 ? undefined : from + below(names.length))
+    const run = Awkward.run(numbers, names)
     for (const name of run) if (kind === 0 || below(40) > 0) batch.set(name, undefined)
     return batch
   }
@@ -134,6 +131,23 @@ const numbered = (count: number, data: string | undefined, step = 1) =>
   new Map(
     Array.from({ length: count }, (_, at) => [`name/${String(at * step).padStart(20, "0")}`, data])
   )
+
+/** The shape that 1.11.0 gave descending long names: each name adds a level, and hangs from a chain. */
+function tallTree(names: ReadonlyArray<string>): Tree {
+  const tree = new Tree(1_980)
+  const entryOf = (node: Buffer) => ({
+    name: NameNode.nameAt(node, 0),
+    data: NameNode.encodeId(tree.add(node))
+  })
+  for (const [level, name] of names.entries()) {
+    tree.model.set(name, dataOf(1))
+    let chain = NameNode.encode(0, [{ name: bytesOf(name), data: bytesOf(dataOf(1)) }])
+    for (let at = 1; at < level; at++) chain = NameNode.encode(at, [entryOf(chain)])
+    const children = [tree.get(NameTree.rootId), chain]
+    tree.put(NameTree.rootId, level === 0 ? chain : NameNode.encode(level, children.map(entryOf)))
+  }
+  return tree
+}
 
 describe("NameTree", () => {
   it.each([
@@ -174,6 +188,60 @@ describe("NameTree", () => {
           tree.change(new Map([[name, data]]))
           expectAgreement(tree, [name])
         }
+      }
+      expect(tree.byId.size).toBe(1)
+    }
+  )
+
+  it.each(Awkward.orders)(
+    "stays low while names of any length are added in %s order, and then removed",
+    (order) => {
+      const numbers = seededNumbers(Awkward.orders.indexOf(order))
+      for (const length of [3, 480, 660, 1_000, nameBytesMax, "mixed"] as const) {
+        const names =
+          length === "mixed"
+            ? Awkward.keys(numbers, 300, nameBytesMax)
+            : Awkward.series(numbers, 300, length)
+        const tree = new Tree(1_980)
+        for (const data of [dataOf(1), undefined]) {
+          for (const name of Awkward.inOrder(numbers, names, data && order)) {
+            tree.change(new Map([[name, data]]))
+            expect(tree.height).toBeLessThanOrEqual(1 + Math.log2(tree.model.size || 1))
+          }
+          expectAgreement(tree, [])
+          expect([...tree.byId.values()].filter((node) => node.length > 4_000)).toEqual([])
+        }
+      }
+    }
+  )
+
+  it("becomes low when one batch removes all but a few of its long names", () => {
+    for (let seed = 1; seed <= 40; seed++) {
+      const numbers = seededNumbers(seed)
+      const names = Awkward.series(numbers, 300, 1_000)
+      const tree = new Tree(1_980)
+      tree.change(new Map(names.map((name) => [name, dataOf(1)])))
+      const runs = Array.from({ length: 1 + (seed % 6) }, () => Awkward.run(numbers, names, 4))
+      const removed = new Set(names).difference(new Set(runs.flat()))
+      tree.change(new Map([...removed].map((name) => [name, undefined])))
+      expectAgreement(tree, [])
+    }
+  })
+
+  it.each(Awkward.orders)(
+    "takes and removes names in %s order after 1.11.0 has grown it to the highest level",
+    (order) => {
+      const numbers = seededNumbers(Awkward.orders.indexOf(order))
+      const names = Awkward.series(numbers, 320, 1_000)
+      const tree = tallTree(names.slice(-256))
+      expect(tree.height).toBe(256)
+      for (const name of Awkward.inOrder(numbers, names.slice(0, -256), order))
+        tree.change(new Map([[name, dataOf(1)]]))
+      expect(tree.scan("")).toEqual(names.map((name) => name + dataOf(1)))
+      const removed = Awkward.inOrder(numbers, names, order)
+      for (const batch of [removed.slice(0, 1), removed.slice(1, 200), removed.slice(200)]) {
+        tree.change(new Map(batch.map((name) => [name, undefined])))
+        expect(tree.scan("")).toEqual([...tree.model.keys()].sort().map((name) => name + dataOf(1)))
       }
       expect(tree.byId.size).toBe(1)
     }
