@@ -3,21 +3,22 @@
  *
  * Proof: `Changes.test.ts`.
  */
-import { countOf, type TextSpan } from "./SortedMap.ts"
+import { countOf, isBelow, type TextSpan } from "./SortedMap.ts"
 
 export class Gaps {
   /** Ascending. No two spans overlap or touch. */
   private readonly spans: Array<TextSpan> = []
 
-  add({ from, until }: TextSpan): void {
+  add(span: TextSpan): void {
+    const { from, until } = span
     const { spans } = this
-    const first = countOf(spans.length, (at) => spans[at]!.until < from)
-    const end = countOf(spans.length, (at) => spans[at]!.from <= until)
+    const first = countOf(spans.length, (at) => !reaches(spans[at]!.until, from))
+    const end = countOf(spans.length, (at) => reaches(until, spans[at]!.from))
     const touched = spans.slice(first, end)
-    const [lowest = from, highest = until] = [touched[0]?.from, touched.at(-1)?.until]
+    const [lowest = span, highest = span] = [touched[0], touched.at(-1)]
     spans.splice(first, touched.length, {
-      from: lowest < from ? lowest : from,
-      until: highest > until ? highest : until
+      from: lowest.from < from ? lowest.from : from,
+      until: until !== undefined && isBelow(until, highest.until) ? highest.until : until
     })
   }
 
@@ -25,8 +26,13 @@ export class Gaps {
   firstIn({ from, until }: TextSpan, reverse: boolean | undefined): TextSpan | undefined {
     const { spans } = this
     const gap = reverse
-      ? spans[countOf(spans.length, (at) => spans[at]!.from < until) - 1]
-      : spans[countOf(spans.length, (at) => spans[at]!.until <= from)]
-    return gap !== undefined && gap.from < until && gap.until > from ? gap : undefined
+      ? spans[countOf(spans.length, (at) => isBelow(spans[at]!.from, until)) - 1]
+      : spans[countOf(spans.length, (at) => !isBelow(from, spans[at]!.until))]
+    return gap !== undefined && isBelow(gap.from, until) && isBelow(from, gap.until)
+      ? gap
+      : undefined
   }
 }
+
+const reaches = (until: TextSpan["until"], text: string): boolean =>
+  text === until || isBelow(text, until)

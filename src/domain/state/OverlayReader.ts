@@ -17,7 +17,7 @@ import {
   textSpanOf
 } from "./Changes.ts"
 import { Gaps } from "./Gaps.ts"
-import type { TextSpan } from "./SortedMap.ts"
+import { isBelow, type TextSpan } from "./SortedMap.ts"
 import {
   assertKey,
   isBeforeStart,
@@ -107,14 +107,15 @@ function* rowsBelow(
 ): Generator<KeyedChange> {
   // A tolerant read passes lost keys. A later read must meet that damage, and not jump over it.
   const gaps = isTolerant ? new Gaps() : overlay.gaps
-  let runStart = reverse ? span.until : span.from
+  // A run begins at `runUntil` in a descending read, and otherwise at `runFrom`.
+  let { from: runFrom, until: runUntil } = span
   let runCount = 0
   const extendRun = ({ from, until }: TextSpan, count: number): void => {
     runCount += count
     if (runCount < gapRowsMin) return
-    gaps.add(reverse ? { from, until: runStart } : { from: runStart, until })
+    gaps.add(reverse ? { from, until: runUntil } : { from: runFrom, until })
   }
-  for (let rest = span; rest.from < rest.until; ) {
+  for (let rest = span; isBelow(rest.from, rest.until); ) {
     const gap = gaps.firstIn(rest, reverse)
     const [lower, upper] = gap ? sidesOf(gap, rest) : [rest, rest]
     for (const entry of below(reverse ? upper : lower)) {
@@ -125,7 +126,8 @@ function* rowsBelow(
         yield [text, change]
         continue
       }
-      runStart = reverse ? text : `${text}\0`
+      if (reverse) runUntil = text
+      else runFrom = `${text}\0`
       runCount = 0
       yield entry
     }
@@ -138,7 +140,7 @@ function* rowsBelow(
 /** Returns the parts of the span below and above the gap. Either can be empty. */
 const sidesOf = (gap: TextSpan, { from, until }: TextSpan): readonly [TextSpan, TextSpan] => [
   { from, until: gap.from },
-  { from: gap.until, until }
+  gap.until === undefined ? { from, until: from } : { from: gap.until, until }
 ]
 
 /**

@@ -11,8 +11,12 @@ const blockEntriesMax = 128
 /** The texts in `[from, until)`. */
 export interface TextSpan {
   readonly from: string
-  readonly until: string
+  /** `undefined` means that the span has no upper bound. */
+  readonly until: string | undefined
 }
+
+export const isBelow = (text: string, until: TextSpan["until"]): boolean =>
+  until === undefined || text < until
 
 /** Consecutive entries. Only the map with the same `owner` may change them. */
 interface Block<Value> {
@@ -77,7 +81,7 @@ export class SortedMap<Value> {
       const edge = block === start.block ? start.at : reverse ? texts.length : 0
       for (let at = reverse ? edge - 1 : edge; at >= 0 && at < texts.length; at += step) {
         const text = texts[at]!
-        if (reverse ? text < from : text >= until) return
+        if (reverse ? text < from : !isBelow(text, until)) return
         yield [text, values[at]!]
       }
     }
@@ -106,8 +110,10 @@ export class SortedMap<Value> {
   }
 
   /** Uses the last block that starts at or before `text`, or else the first block. */
-  private placeOf(text: string): Place {
+  private placeOf(text: TextSpan["until"]): Place {
     const { blocks } = this
+    if (text === undefined)
+      return { block: blocks.length - 1, at: blocks.at(-1)?.texts.length ?? 0 }
     const block = Math.max(0, countOf(blocks.length, (at) => blocks[at]!.texts[0]! <= text) - 1)
     const texts = blocks[block]?.texts ?? []
     return { block, at: countOf(texts.length, (at) => texts[at]! < text) }

@@ -4,25 +4,26 @@ import { Changes, keyText, LateChange } from "../../../src/domain/state/Changes.
 import { readerOver } from "../../../src/domain/state/OverlayReader.ts"
 import type { KeyRange, Row, StateReader } from "../../../src/domain/state/StateTransaction.ts"
 import { SortedTable } from "../../../src/layers/storage/MemoryTables.ts"
+import * as Awkward from "../../support/AwkwardData.ts"
 import { seededNumbers } from "../../support/SeededNumbers.ts"
 
-const keyOf = (value: number) => Buffer.of(value)
+const keyOf = (key: number | string) =>
+  typeof key === "string" ? Awkward.bytesOf(key) : Buffer.of(key)
 /** Returns a value of 0 to 6 bytes, so that a byte limit can fall anywhere. */
 const valueOf = (value: number) => Buffer.alloc(value % 7, value)
 
 /** Models a table as a simple sorted list. */
-const readerOf = (table: ReadonlyMap<number, number>): StateReader => ({
+const readerOf = (table: ReadonlyMap<string, number>): StateReader => ({
   get: (_table, key) => {
-    const value = table.get(key[0]!)
+    const value = table.get(keyText(key))
     return value === undefined ? undefined : valueOf(value)
   },
   range: (_table, { bytesMax = Infinity, from, limit, until }: KeyRange): ReadonlyArray<Row> => {
-    const rows = [...table]
-      .sort(([a], [b]) => a - b)
-      .filter(([key]) => key >= (from?.[0] ?? 0) + (from?.length === 2 ? 1 : 0))
-      .filter(([key]) => key < (until?.[0] ?? 256))
+    const rows = [...table.keys()]
+      .sort()
+      .filter((key) => (!from || key >= keyText(from)) && (!until || key < keyText(until)))
       .slice(0, limit ?? table.size)
-      .map(([key, value]) => ({ key: keyOf(key), value: valueOf(value) }))
+      .map((key) => ({ key: keyOf(key), value: valueOf(table.get(key)!) }))
     const bytesUntil = (end: number) => bytesOf(rows.slice(0, end))
     return rows.filter((_row, at) => at === 0 || bytesUntil(at) < bytesMax)
   }
@@ -31,7 +32,7 @@ const readerOf = (table: ReadonlyMap<number, number>): StateReader => ({
 const bytesOf = (rows: ReadonlyArray<Row>) =>
   rows.reduce((bytes, { key, value }) => bytes + key.length + value.length, 0)
 
-const change = (changes: Changes, key: number, value: number | undefined) =>
+const change = (changes: Changes, key: number | string, value: number | undefined) =>
   changes.set("kv", keyText(keyOf(key)), {
     key: keyOf(key),
     value: value === undefined ? undefined : valueOf(value)
@@ -73,7 +74,7 @@ function removals(from: number, until: number): Changes {
 const isLeft = (at: number) => (at < 700 || at >= 900) && at !== 1999
 
 const textOf = (rows: ReadonlyArray<Row>) =>
-  rows.map(({ key, value }) => Buffer.concat([key, value]).toString("hex")).join()
+  rows.map(({ key, value }) => `${keyText(key)}=${keyText(value)}`).join()
 
 const numbersOf = (rows: ReadonlyArray<Row>) =>
   rows.map(({ key }) => Buffer.from(key).readUInt16BE())
@@ -116,13 +117,14 @@ describe("the in-memory overlay of pending changes to the state", () => {
   it("returns the same gets and range reads as a map that received the same random changes", () => {
     const numbers = seededNumbers(5)
     for (let round = 0; round < 300; round++) {
-      const base = new Map<number, number>()
-      for (let at = numbers.below(20); at > 0; at--) base.set(numbers.below(24), at)
+      const keys = Awkward.keys(numbers, 24)
+      const base = new Map<string, number>()
+      for (let at = numbers.below(20); at > 0; at--) base.set(Awkward.pick(numbers, keys), at)
       const model = new Map(base)
       const oldestFirst = Array.from({ length: numbers.below(4) }, () => {
         const changes = new Changes()
         for (let at = numbers.below(10); at > 0; at--) {
-          const key = numbers.below(24)
+          const key = Awkward.pick(numbers, keys)
           const value = numbers.below(3) === 0 ? undefined : 100 + at
           change(changes, key, value)
           if (value === undefined) model.delete(key)
@@ -132,20 +134,20 @@ describe("the in-memory overlay of pending changes to the state", () => {
       })
       const overlay = readerOver(readerOf(base), () => oldestFirst.toReversed())
       const expected = readerOf(model)
-      for (let key = 0; key < 24; key++) {
+      for (const key of keys) {
         expect(overlay.get("kv", keyOf(key))).toEqual(expected.get("kv", keyOf(key)))
       }
       const sometimes = <A>(value: A) => (numbers.below(2) === 0 ? undefined : value)
       for (let ranges = 0; ranges < 4; ranges++) {
         const range = {
-          from: sometimes(keyOf(numbers.below(24))),
-          until: sometimes(keyOf(numbers.below(24))),
+          from: sometimes(keyOf(Awkward.near(numbers, keys))),
+          until: sometimes(keyOf(Awkward.near(numbers, keys))),
           limit: sometimes(numbers.below(10)),
-          bytesMax: sometimes(numbers.below(40))
+          bytesMax: sometimes(numbers.below(Awkward.pick(numbers, [40, 4_000])))
         }
-        expect(overlay.range("kv", range)).toEqual(expected.range("kv", range))
+        expect(textOf(overlay.range("kv", range))).toBe(textOf(expected.range("kv", range)))
       }
-      expect(overlay.range("kv", {})).toEqual(expected.range("kv", {}))
+      expect(textOf(overlay.range("kv", {}))).toBe(textOf(expected.range("kv", {})))
     }
   })
 
@@ -153,7 +155,7 @@ describe("the in-memory overlay of pending changes to the state", () => {
     "agrees with a map while long runs of keys are removed, read, written again, rolled back and flushed (seed %i)",
     (seed) => {
       const numbers = seededNumbers(seed)
-      const [disk, keyCount] = [new SortedTable(), 200]
+      const [disk, keys] = [new SortedTable(), Awkward.keys(numbers, 200)]
       const base: StateReader = {
         get: (_table, key) => disk.get(keyText(key)),
         // As a sealed file does, it leaves out the values that the overlay hides.
@@ -163,19 +165,16 @@ describe("the in-memory overlay of pending changes to the state", () => {
             .map((row) => (range.isHidden?.(row.key) ? { ...row, value: Buffer.of() } : row))
       }
       const edit = (changes: Changes, model: SortedTable) => {
-        const [from, isRemoval] = [numbers.below(keyCount), numbers.below(2) === 0]
-        for (let at = from + numbers.below(numbers.below(2) * 60 + 2); at >= from; at--) {
-          const [key, value] = [
-            wideKeyOf(at),
-            isRemoval ? undefined : wideKeyOf(numbers.below(999))
-          ]
+        const isRemoval = numbers.below(2) === 0
+        for (const key of Awkward.run(numbers, keys, numbers.below(2) * 60 + 2).map(keyOf)) {
+          const value = isRemoval ? undefined : wideKeyOf(numbers.below(999))
           changes.set("kv", keyText(key), { key, value })
           model.set(keyText(key), value)
         }
       }
       const compare = (layers: ReadonlyArray<Changes>, model: SortedTable) => {
         const bound = () =>
-          numbers.below(3) === 0 ? undefined : wideKeyOf(numbers.below(keyCount))
+          numbers.below(3) === 0 ? undefined : keyOf(Awkward.near(numbers, keys))
         const limit = [1, 3, undefined][numbers.below(3)]
         const range = { from: bound(), until: bound(), limit, reverse: numbers.below(2) === 0 }
         const rows = readerOver(base, () => layers).range("kv", range)
@@ -211,14 +210,20 @@ describe("the in-memory overlay of pending changes to the state", () => {
     for (let round = 0; round < 50; round++) {
       const changes = new Changes()
       const overlay = readerOver(readerOf(new Map()), () => [changes])
-      const model = new Map<number, number>()
+      const keys = Awkward.keys(numbers, 24)
+      const model = new Map<string, number>()
       for (let step = 0; step < 20; step++) {
-        const key = numbers.below(24)
+        const key = Awkward.pick(numbers, keys)
         change(changes, key, step)
         model.set(key, step)
         if (numbers.below(3) === 0) {
-          const range = { from: keyOf(numbers.below(24)), until: keyOf(numbers.below(24)) }
-          expect(overlay.range("kv", range)).toEqual(readerOf(model).range("kv", range))
+          const range = {
+            from: keyOf(Awkward.near(numbers, keys)),
+            until: keyOf(Awkward.near(numbers, keys))
+          }
+          expect(textOf(overlay.range("kv", range))).toBe(
+            textOf(readerOf(model).range("kv", range))
+          )
         }
       }
     }

@@ -1,20 +1,23 @@
 import { describe, expect, it } from "vitest"
 import { SortedMap } from "../../../src/domain/state/SortedMap.ts"
+import * as Awkward from "../../support/AwkwardData.ts"
 import { seededNumbers } from "../../support/SeededNumbers.ts"
 
-const everything = { from: "", until: "\uffff" }
+const everything = { from: "", until: undefined }
 
 describe("SortedMap", () => {
   it.each([0, 1, 40, 5_000])(
     "and each of its copies agree with sorted lists while %i strings are set and then deleted",
     (count) => {
       const numbers = seededNumbers(8 + count)
-      const textOf = () => numbers.below(2 * count + 1).toString(36)
+      const texts = Awkward.keys(numbers, 2 * count + 1)
+      const textOf = () => Awkward.pick(numbers, texts)
       const pairs = [{ map: new SortedMap<number>(), model: new Map<string, number>() }]
       const agree = () => {
         for (const { map, model } of pairs) {
           const sorted = [...model].sort(([a], [b]) => (a < b ? -1 : 1))
           expect([...map.within(everything)].join()).toBe(sorted.join())
+          expect([...map.within(everything, true)].join()).toBe(sorted.toReversed().join())
           for (let ranges = 0; ranges < 10; ranges++) {
             const span = { from: textOf(), until: textOf() }
             const within = sorted.filter(([text]) => text >= span.from && text < span.until)
