@@ -119,6 +119,7 @@ export class LeaseTimes {
    * - A listed lease gets a timer if it has none. The timer starts from the recorded remaining time, or else
    *   from the full TTL.
    * - A timer is shortened if its lease's TTL was reduced, which happens when the lease's client is removed.
+   *   A timer that has started since `readFromMillis` is kept, because it may belong to a later grant.
    */
   know(leases: ReadonlyArray<KnownLease>, readFromMillis: number): void {
     const ids = new Set(leases.map(({ leaseId }) => leaseId))
@@ -138,7 +139,7 @@ export class LeaseTimes {
           recordAtMillis: now + silenceMillis.beforeRenewal(ttlMillis),
           isRecorded: remainingMillis !== undefined
         })
-      } else if (timer.ttlMillis > ttlMillis) {
+      } else if (timer.ttlMillis > ttlMillis && timer.silentFromMillis < readFromMillis) {
         const untilMillis = Math.min(timer.untilMillis, now + ttlMillis)
         this.timers.set(leaseId, { ...timer, ttlMillis, untilMillis })
       }

@@ -58,10 +58,9 @@ const ownedLeasesMax = shareOf(Limits.leasesMax)
 const make = Effect.gen(function* () {
   const hasLevel = yield* WatchLevelGuard.make
   const applied = yield* AppliedState
-  const coordinator = yield* Coordinator
   const engine = yield* RaftEngine
   const nowMillis = yield* MonotonicClock.now
-  const { end, find, keep, leading, list, times } = yield* makeTimes
+  const { endExpired, find, keep, leading, list, revoke, times, tryGrant } = yield* makeTimes
 
   return Leases.of({
     grant: Effect.fnUntraced(function* ({ leaseId, ttlMillis }) {
@@ -79,15 +78,10 @@ const make = Effect.gen(function* () {
       // exceed the limit.
       const isNew = !times.has(leaseId) && (yield* find(leaseId)) === undefined
       if (isNew) times.expect({ leaseId, ttlMillis }, times.look(nowMillis()))
-      // If this call is a retry, an earlier attempt may have granted the lease, and its timer may already be
-      // running. Renew the lease right after the grant, so that the caller gets the full time.
-      const grant = Effect.andThen(
-        coordinator.grantLease({ leaseId, ttlMillis }),
-        Effect.suspend(() => keep(leaseId, times.look(nowMillis())))
-      )
+      const grant = tryGrant({ leaseId, ttlMillis })
       yield* grant.pipe(
         // A lease with this id has expired but is not deleted yet. End the old lease, then grant a new one.
-        Effect.catchTag("LeaseUnknown", () => Effect.andThen(end([leaseId], term), grant)),
+        Effect.catchTag("LeaseUnknown", () => Effect.andThen(endExpired([leaseId], term), grant)),
         Effect.catchTag("LeaseUnknown", () => Effect.fail(new NotLeader({ leader: undefined }))),
         Effect.tapError(() => Effect.sync(() => times.drop(isNew ? [leaseId] : [])))
       )
@@ -104,7 +98,7 @@ const make = Effect.gen(function* () {
     }),
     revoke: Effect.fnUntraced(function* (leaseId) {
       yield* leading
-      const count = yield* end([leaseId])
+      const count = yield* revoke(leaseId)
       return { wasThere: count > 0 }
     }),
     list: Effect.gen(function* () {
@@ -174,15 +168,40 @@ const makeTimes = Effect.gen(function* () {
       if ((yield* leading) !== term) return yield* new NotLeader({ leader: undefined })
     }
   })
+  /** The unanswered grants, except those behind which the expiry of their id is queued. */
+  const standingGrants = new Set<{ readonly leaseId: LeaseId }>()
+  /** Fails with `LeaseUnknown` if the id belongs to an expired lease, whose end would undo the grant. */
+  const tryGrant = (lease: { readonly leaseId: LeaseId; readonly ttlMillis: number }) =>
+    Effect.gen(function* () {
+      const { leaseId } = lease
+      standingGrants.add(lease)
+      yield* coordinator.grantLease(lease)
+      // If this call is a retry, an earlier attempt may have granted the lease, and its timer may already be
+      // running. Renew the lease right after the grant, so that the caller gets the full time.
+      yield* keep(leaseId, times.look(nowMillis()))
+      if (!standingGrants.has(lease)) return yield* new LeaseUnknown({ leaseId })
+    }).pipe(Effect.ensuring(Effect.sync(() => standingGrants.delete(lease))))
   const pace = yield* DeletePace.make
   const end = (leaseIds: ReadonlyArray<LeaseId>, term?: Term) => {
     const weigh = () => Weight.ofLeases(reader, groupId, leaseIds)
-    const write = coordinator.endLeases(leaseIds, term, weigh)
-    return Effect.map(pace.run(DeletePace.keysMax, write), (count) => {
+    return Effect.map(coordinator.endLeases(leaseIds, term, weigh), (count) => {
       times.drop(leaseIds)
       return count
     })
   }
+  const revoke = (leaseId: LeaseId) => pace.run(DeletePace.keysMax, end([leaseId]))
+  /** Checks the timers only as it queues the entry, because an id can be granted again during any wait. */
+  const endExpired = (candidates: ReadonlyArray<LeaseId>, term: Term) =>
+    pace.run(
+      DeletePace.keysMax,
+      Effect.suspend(() => {
+        const leaseIds = new Set(candidates.filter((leaseId) => times.isOver(leaseId)))
+        if (leaseIds.size === 0) return Effect.void
+        for (const grant of standingGrants)
+          if (leaseIds.has(grant.leaseId)) standingGrants.delete(grant)
+        return end([...leaseIds], term)
+      })
+    )
   const scan = Effect.gen(function* () {
     times.look(nowMillis())
     const { applied } = engine.status()
@@ -201,18 +220,18 @@ const makeTimes = Effect.gen(function* () {
       batch.push(leaseId)
       weight += Weight.ofLease(yield* find(leaseId))
       if (weight < Limits.syncOperationsMax) continue
-      yield* end(batch, term)
+      yield* endExpired(batch, term)
       batch = []
       weight = 0
     }
-    if (batch.length > 0) yield* end(batch, term)
+    if (batch.length > 0) yield* endExpired(batch, term)
     yield* records.silent
   })
   yield* Periodic.fork(
     "lease expiry",
     keepScanning(Effect.catch(mark.reading(scan), logFailure), times, () => readIndex)
   )
-  return { end, find, keep, leading, list, times }
+  return { endExpired, find, keep, leading, list, revoke, times, tryGrant }
 })
 
 const logFailure = (cause: unknown): Effect.Effect<void> =>

@@ -39,6 +39,15 @@ it("a lease's countdown advances by at most stepMillisMax during a long pause of
   expect(times.over()).toEqual([])
 })
 
+it("a lease that is granted again while the leases are read does not get the old lease's time", () => {
+  const times = running()
+  const readFrom = times.look(51_000)
+  times.drop([leaseId])
+  times.keep({ leaseId, ttlMillis: 60_000 }, times.look(51_010))
+  times.know([lease], readFrom)
+  expect(times.remainingMillis(leaseId)).toBe(60_000)
+})
+
 it("a lease gets its full time to live again when a node regains the leadership", () => {
   const times = running()
   times.look(51_000)
