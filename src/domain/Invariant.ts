@@ -9,3 +9,10 @@ export class InvariantViolated extends Error {
 export function invariant(condition: boolean, message: string): asserts condition {
   if (!condition) throw new InvariantViolated(message)
 }
+
+/** The name of an error survives an RPC, unlike its class. */
+const bugNames: ReadonlyArray<unknown> = ["InvariantViolated", "RangeError", "TypeError"]
+
+/** Whether the error comes from wrong code, and not from a disk or a network. */
+export const isBug = (error: unknown): boolean =>
+  bugNames.includes((error as Partial<Error> | undefined)?.name)

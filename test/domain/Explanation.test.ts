@@ -1,17 +1,20 @@
 /** An error that quotes a damage keeps the whole finding, and replaces only the advice. */
+
 import { describe, expect, it } from "vitest"
 import { asApplyFailure } from "../../src/domain/apply/ApplyErrorMapping.ts"
 import { damageAdvice, RecordCorrupted } from "../../src/domain/bytes/Errors.ts"
 import * as Explanation from "../../src/domain/Explanation.ts"
 import * as Encryption from "../../src/domain/encryption/Errors.ts"
 import { GroupId, LogIndex, NodeName } from "../../src/domain/Ids.ts"
+import { InvariantViolated } from "../../src/domain/Invariant.ts"
 import * as DamageHalt from "../../src/domain/integrity/DamageHalt.ts"
 import { rebuildAdvice, recoverAdvice } from "../../src/domain/integrity/Mark.ts"
 import { FileDamaged } from "../../src/domain/integrity/StateDamage.ts"
 import { ValueCorrupted } from "../../src/domain/kv/Errors.ts"
-import { LogCorrupted } from "../../src/domain/log/Errors.ts"
+import { LogCorrupted, LogWriteFailure } from "../../src/domain/log/Errors.ts"
 import type { Entry } from "../../src/domain/raft/Entry.ts"
 import { AppliedIndexOutsideLog, StateWriteFailure } from "../../src/domain/state/Errors.ts"
+import { NodeHalted } from "../../src/layers/node/NodeHalted.ts"
 import { RecoveryIncomplete } from "../../src/layers/operations/Recovery.ts"
 
 const groupId = GroupId.make(0)
@@ -97,3 +100,18 @@ it.each([
     )
   }
 )
+
+it.each([
+  [new RangeError("offset is out of bounds"), true],
+  [new TypeError("node is undefined"), true],
+  [new InvariantViolated("only an existing name is removed"), true],
+  [Object.assign(new Error("Input/output error"), { code: 5 }), false],
+  [Object.assign(new Error("no space left on device"), { code: "ENOSPC" }), false]
+])("a write that fails with %s blames either a bug or the disk", (cause, isBug) => {
+  expect(new NodeHalted({ cause }).message.includes("a bug")).toBe(isBug)
+  for (const { message } of [
+    committing(cause),
+    new LogWriteFailure({ operation: "append", cause })
+  ])
+    expect([message.includes("a bug"), message.includes("disk")]).toEqual([isBug, !isBug])
+})

@@ -4,6 +4,7 @@ import * as Schema from "effect/Schema"
 import * as CacheAdvice from "../CacheAdvice.ts"
 import * as ErrorCode from "../ErrorCode.ts"
 import * as Explanation from "../Explanation.ts"
+import { isBug } from "../Invariant.ts"
 import * as ReadableError from "../ReadableError.ts"
 
 /**
@@ -88,6 +89,8 @@ export const ifDamaged = (advice: string): string =>
 
 /** Returns the advice for a failed write. LMDB's own codes are negative. */
 export function adviceOnWrite(cause: unknown): ReadonlyArray<string> {
+  if (isBug(cause))
+    return ["the node is stopping because of a bug; keep its data, and report this message"]
   const restart = "the node is stopping, so check the disk and then restart the node"
   const code = Number(ErrorCode.of(cause))
   return code < 0 || code === fileTooLarge ? [restart, ifDamaged(damageAdvice)] : [restart]

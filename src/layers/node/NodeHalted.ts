@@ -5,11 +5,13 @@
  * Every halt has a tagged reason that a program can match on.
  * Proof: `test/layers/node/NodeHalted.test.ts`.
  */
+
 import * as Predicate from "effect/Predicate"
 import * as Runtime from "effect/Runtime"
 import * as Schema from "effect/Schema"
 import type { SharedLogFenced } from "../../domain/database-log/Errors.ts"
 import { exitCode } from "../../domain/engine/Halt.ts"
+import { isBug } from "../../domain/Invariant.ts"
 import { preferFenced } from "../../domain/log/Errors.ts"
 import * as ReadableError from "../../domain/ReadableError.ts"
 import type { EngineFailure } from "../../services/engine/EngineFailure.ts"
@@ -48,7 +50,7 @@ export class NodeHalted extends ReadableError.WithSchema<NodeHalted>()("NodeHalt
       : new NodeBug({ cause: this.cause })
   }
   override get message() {
-    return `the node has halted: ${sentenceOf(this.cause)}`
+    return `the node has halted: ${isBug(this.cause) ? "this is a bug: " : ""}${sentenceOf(this.cause)}`
   }
 }
 
