@@ -65,6 +65,7 @@ export function seal({ isExposed, slots }: Slotted, dek: DataKey): Buffer {
     .hex256(publicKey)
     .u8(slots.length)
   for (const slot of slots) {
+    invariant(KeySlot.isSlotName(slot.name), "a slot has a valid name")
     const kek = kekOf(KeySlot.agreed(pair, slot.publicKey), publicKey, slot.publicKey)
     writer.u8(KeySlot.kinds.indexOf(slot.kind)).u8(slot.name.length).ascii(slot.name)
     writer.hex256(slot.publicKey).bytes(WrappedDek.wrap(kek, dek))
@@ -106,9 +107,11 @@ export function decode(wrapped: Uint8Array): Decoded<Opened> {
   const wrappedKeys: Array<Buffer> = []
   for (let at = 0; at < count && !reader.isRefused; at++) {
     const kind = KeySlot.kinds[reader.choice(0, KeySlot.kinds.length - 1, "unknownTag")]!
-    const name = reader.block("u8", 1, 24).toString("latin1")
-    if (!KeySlot.isSlotName(name)) reader.refuse("outOfRange")
-    slots.push({ name, kind, publicKey: reader.hex256() })
+    const storedName = reader.block("u8", 0, 0xff).toString("latin1")
+    const slotKey = reader.hex256()
+    // Up to 1.11.0, a program could store any name. That must not lock every KEK out.
+    const name = KeySlot.isSlotName(storedName) ? storedName : `slot-${slotKey.slice(0, 8)}`
+    slots.push({ name, kind, publicKey: slotKey })
     wrappedKeys.push(reader.bytes(WrappedDek.bytes))
   }
   return reader.end({ publicKey, slots, isExposed, wrapped: wrappedKeys })

@@ -3,9 +3,11 @@
  * `ByteArguments`, a refused argument causes a defect. Proof:
  * `test/layers/decorators/OptionArguments.test.ts`.
  */
+
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
 import type { KeyPurpose } from "../../domain/encryption/DataKey.ts"
+import { isSlotName } from "../../domain/encryption/KeySlot.ts"
 import type { ClusterAdmin } from "../../services/administration/ClusterAdmin.ts"
 import type { EncryptionAdmin, RotateRequest } from "../../services/encryption/EncryptionAdmin.ts"
 import type { Elections } from "../../services/locks/Elections.ts"
@@ -34,6 +36,10 @@ export const encryptionAdmin = (
   ...service,
   rotateDek: (input) => Effect.suspend(() => service.rotateDek(rotationOf(input))),
   activeDek: (purpose) => Effect.suspend(() => service.activeDek(purposeOf(purpose))),
+  addSlot: (slot) =>
+    isSlotName(slot?.name)
+      ? service.addSlot(slot)
+      : Effect.die(refusal("the name of a slot must have 1 to 24 characters of A-Z a-z 0-9 _ . -")),
   removeSlots: (names) =>
     Array.isArray(names) && names.every((name) => typeof name === "string")
       ? service.removeSlots(names)

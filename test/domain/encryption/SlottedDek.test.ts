@@ -58,6 +58,24 @@ describe("SlottedDek, a DEK that is wrapped for several KEKs with one slot each,
     }
   })
 
+  it.each(["", "new kek", "production-kek-2027-january"])(
+    "opens although 1.11.0 has stored the slot name '%s', but is never written with that name",
+    (name) => {
+      const rest = golden.subarray(37 + golden[36]!)
+      const stored = Buffer.concat([
+        golden.subarray(0, 36),
+        Buffer.of(name.length),
+        Buffer.from(name),
+        rest
+      ])
+      expect(Result.getOrThrow(open(kek, stored)).material.equals(raftKey.material)).toBe(true)
+      expect(SlottedDek.read(stored)!.slots[0]!.name).toBe(`slot-${kek.slotKey.slice(0, 8)}`)
+      expect(() =>
+        SlottedDek.seal({ slots: [{ ...slots[0]!, name }], isExposed: false }, raftKey)
+      ).toThrow("valid name")
+    }
+  )
+
   it("reports its slots, and whether it was once wrapped for a KEK that has since been removed", () => {
     expect(SlottedDek.read(golden)).toMatchObject({ slots, isExposed: false })
     const exposed = SlottedDek.seal({ slots: slots.slice(1), isExposed: true }, raftKey)
