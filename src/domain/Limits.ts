@@ -122,10 +122,10 @@ export const deadlineMax: number = 2 ** 48 - 1
 export const expiryKeysMax = 1_024
 
 /**
- * The maximum stored size of one value in the state: an encrypted user value, or a result that a session
- * keeps.
+ * The maximum size of one value in a snapshot. No leader can refuse what a program's own state machine
+ * stores, so this limit is far above that of a put. Releases up to 1.11.0 neither write nor read over 8 MiB.
  */
-export const stateValueBytesMax = 8 * mebibyte
+export const stateValueBytesMax = 1024 * mebibyte
 
 // ── The log (SPEC §7–§10) ────────────────────────────────────────────────────────────────────────
 

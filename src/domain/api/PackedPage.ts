@@ -2,18 +2,21 @@
  * Sends the entries of a range's page as one byte string, in the encoding of `kv/Result` (SPEC §9). That
  * costs both sides less than a schema for each entry. Proof: `PackedPage.test.ts`.
  */
+
 import * as Result from "effect/Result"
 import * as KvResult from "../kv/Result.ts"
+import * as Limits from "../Limits.ts"
 import type { SuccessOf } from "./Operations.ts"
 
 type Page = SuccessOf<"KvRange">
 
-/** Leaves a page with lifetimes as it is, because the encoding has no place for them. */
+/** Leaves a page as it is if the encoding has no place for its lifetimes, or for a state machine's value. */
 export function pack(page: Page, withExpiry = false): Page {
   const { entries, revision } = page
   const noLease = withExpiry ? null : undefined
   if (entries.some(({ expiresAt, lease }) => lease !== noLease || expiresAt !== undefined))
     return page
+  if (entries.some(({ value }) => value.length > Limits.valueBytesMax)) return page
   const packed = KvResult.encode({ _tag: "Entries", revision, isComplete: true, entries })
   return { ...page, entries: [], packed }
 }

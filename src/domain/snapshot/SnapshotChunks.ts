@@ -9,7 +9,7 @@
 import type { Reading } from "../apply/SealedValueStore.ts"
 import type { StateReader } from "../state/StateTransaction.ts"
 import * as CopyCheck from "./CopyCheck.ts"
-import { SnapshotEncoder, type SnapshotOf, tablesInOrder } from "./SnapshotStream.ts"
+import { cutChunk, SnapshotEncoder, type SnapshotOf, tablesInOrder } from "./SnapshotStream.ts"
 
 export const tablesOfFile = tablesInOrder.filter(
   (table) => table !== "history" && table !== "sessions"
@@ -51,7 +51,7 @@ function* piecesOf(
       for (const row of rows) {
         if (reading !== undefined) CopyCheck.requireSound(table, row, reading)
         const chunk = encoder.add({ table, ...row })
-        if (chunk !== undefined) yield chunk
+        if (chunk !== undefined) yield* cutChunk(chunk)
       }
     }
   }

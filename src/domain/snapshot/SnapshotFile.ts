@@ -26,6 +26,7 @@
  * `"F" ‖ … ‖ digest(32) ‖ frameNumber(8) ‖ isLast(1)`. The "…" stands for the fields that `Envelope.beginAad`
  * writes after the label, and `digest` is the SHA-256 of everything before the first frame.
  */
+
 import { createHash } from "node:crypto"
 import * as Result from "effect/Result"
 import { ByteQueue } from "../bytes/ByteQueue.ts"
@@ -38,6 +39,7 @@ import * as Limits from "../Limits.ts"
 import * as Level from "../level/Level.ts"
 import { SnapshotCorrupted, SnapshotVersionUnknown } from "./Errors.ts"
 import * as SnapshotProof from "./SnapshotProof.ts"
+import { cutChunk } from "./SnapshotStream.ts"
 
 /** The key that encrypts the file. It is wrapped (encrypted) in the same way as the cluster's data keys. */
 export interface Slot {
@@ -75,8 +77,8 @@ const signatureKind = 0x03
 /** The size limit of the file's head. It leaves room for slots that a later release might add. */
 const headBytesMax = 64 * Limits.kibibyte
 const frameHeadBytes = 5
-/** The size limit of a frame's content. The largest snapshot chunk fits, even after encryption. */
-const contentBytesMax = 8 * Limits.mebibyte
+/** The size limit of a frame's content. Releases up to 1.11.0 could write a little over 8 MiB. */
+const contentBytesMax = 9 * Limits.mebibyte
 const groupId = 0 as GroupId
 
 const aadOf = (key: DataKey, digest: Uint8Array, number: number, isLast: boolean): Buffer =>
@@ -153,7 +155,15 @@ export class SnapshotFileWriter {
     this.key = key
   }
 
+  /** Very large content takes several frames. */
   frame(content: Uint8Array, isLast: boolean): Buffer {
+    const frames = cutChunk(content).map((piece, at, { length }) =>
+      this.oneFrame(piece, isLast && at === length - 1)
+    )
+    return frames.length === 1 ? frames[0]! : Buffer.concat(frames)
+  }
+
+  private oneFrame(content: Uint8Array, isLast: boolean): Buffer {
     const { key } = this
     const length = content.length + (key === undefined ? 0 : Envelope.overheadBytes)
     const frame = Buffer.allocUnsafe(frameHeadBytes + length)

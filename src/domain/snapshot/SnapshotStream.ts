@@ -67,6 +67,15 @@ const chunkBytes = 256 * Limits.kibibyte
 /** The size limit of a chunk's payload: `chunkBytes` plus the size of the largest possible row. */
 const payloadBytesMax = chunkBytes + rowHeaderBytes + keyBytesMax + Limits.stateValueBytesMax
 
+const pieceBytesMax = 4 * Limits.mebibyte
+
+/** Cuts a chunk with a very large row, so that each piece fits in a frame of a file and in an RPC's answer. */
+export const cutChunk = <Bytes extends Uint8Array>(chunk: Bytes): Array<Bytes> =>
+  Array.from(
+    { length: Math.max(1, Math.ceil(chunk.length / pieceBytesMax)) },
+    (_, at) => chunk.subarray(at * pieceBytesMax, (at + 1) * pieceBytesMax) as Bytes
+  )
+
 /** Encodes one snapshot. Mutable. Add the rows in the order of `tablesInOrder`, then by ascending key. */
 export class SnapshotEncoder {
   /** The first bytes of the stream. */

@@ -33,6 +33,11 @@ describe("a page of a range read that is packed into one byte string", () => {
     }
   )
 
+  it("keeps a state machine's value that is larger than any put", () => {
+    const page = pageOf(1, { value: new Uint8Array(2 ** 20 + 1) })
+    expect(unpack(pack(page))?.entries[0]?.value).toHaveLength(2 ** 20 + 1)
+  })
+
   it("fails to unpack if it is truncated at any byte", () => {
     const page = pack(pageOf(3))
     for (let end = 0; end < page.packed!.length; end++)
