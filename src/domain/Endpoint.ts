@@ -21,14 +21,16 @@ const shape = /^(?:\[([0-9a-fA-F:.]+)\]|([^:[\]\s]+)):(\d{1,5})$/
 
 /** Matches a host name. The name and its port must fit in the 255 bytes that are reserved for an address. */
 const hostName = /^\w[\w.-]{0,248}$/
+const ipv6LengthMax = 45
 /** Matches an internationalised name, which DNS stores in an ASCII form. */
 const letters = /^[\p{L}\p{M}\p{N}.-]+$/u
 
 /** Returns `undefined` if the text is not `HOST:PORT`. Converts an internationalised name to ASCII. */
 export function parse(text: string): Endpoint | undefined {
   const endpoint = parseStored(text)
-  if (endpoint === undefined || endpoint.host.includes(":")) return endpoint
+  if (endpoint === undefined) return undefined
   const { host, port } = endpoint
+  if (host.includes(":")) return host.length <= ipv6LengthMax ? endpoint : undefined
   if (hostName.test(host)) return endpoint
   const ascii = letters.test(host) ? URL.parse(`http://${host}`)?.hostname : undefined
   return ascii !== undefined && hostName.test(ascii) ? { host: ascii, port } : undefined

@@ -26,6 +26,7 @@ describe("Endpoint", () => {
     "a\u001bc:1",
     "-x:1",
     "\u00e9@evil:1",
+    `[${"1:".repeat(124)}]:65535`,
     `${"a".repeat(250)}:1`
   ])(
     "refuses to parse an address with an invalid host name, unless an earlier release stored it: %j",
