@@ -1,4 +1,5 @@
 /** Tests snapshots of the state and staged states, in every layer of `StateStore` (SPEC §16). */
+
 import { describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
@@ -7,6 +8,7 @@ import type { LogIndex, StateGeneration, Term } from "../../src/domain/Ids.ts"
 import type { StateReader } from "../../src/domain/state/StateTransaction.ts"
 import { RaftLogStore } from "../../src/services/storage/RaftLogStore.ts"
 import { StateStore } from "../../src/services/storage/StateStore.ts"
+import * as Awkward from "../support/AwkwardData.ts"
 import { seededNumbers } from "../support/SeededNumbers.ts"
 import type { MakeStores } from "./Stores.ts"
 
@@ -103,7 +105,9 @@ export function suite(name: string, makeStores: MakeStores): void {
     it.live("each snapshot agrees with a model over random commits, reads and closes", () => {
       const stores = makeStores()
       const numbers = seededNumbers(21)
-      const keyOf = (key: number) => Buffer.from([1, key])
+      const keys = Awkward.keys(numbers, 200)
+      const keyOf = (at: number) => Awkward.bytesOf(keys[at]!)
+      const placeOf = (key: Uint8Array) => keys.indexOf(Awkward.textOf(key))
       return Effect.gen(function* () {
         const store = yield* StateStore
         const model = new Map<number, number>()
@@ -131,10 +135,10 @@ export function suite(name: string, makeStores: MakeStores): void {
             const { reader, held } = moments[numbers.below(moments.length)]!
             const range = { from: keyOf(numbers.below(200)), limit: 20, bytesMax: 20_000 }
             for (const { key, value } of reader.range("kv", range)) {
-              expect(value[0]).toBe(held.get(key[1]!))
+              expect(value[0]).toBe(held.get(placeOf(key)))
             }
             const inOrder = [...held.keys()].sort((a, b) => a - b)
-            expect(reader.range("kv", {}).map(({ key }) => key[1])).toEqual(inOrder)
+            expect(reader.range("kv", {}).map(({ key }) => placeOf(key))).toEqual(inOrder)
           } else {
             const [ended] = moments.splice(numbers.below(moments.length), 1)
             if (ended !== undefined) yield* Scope.close(ended.scope, Exit.void)

@@ -1,8 +1,10 @@
 /** The contract of `StateStore`, run against each of its layers (SPEC §8). */
+
 import { describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import type { KeyRange, StateReader } from "../../src/domain/state/StateTransaction.ts"
 import { StateStore } from "../../src/services/storage/StateStore.ts"
+import * as Awkward from "../support/AwkwardData.ts"
 import { seededNumbers } from "../support/SeededNumbers.ts"
 import type { MakeStores } from "./Stores.ts"
 
@@ -237,6 +239,8 @@ export function suite(name: string, makeStores: () => Pick<ReturnType<MakeStores
     it.live("behaves like an in-memory map under random transactions, some of which throw", () => {
       const stores = makeStores()
       const numbers = seededNumbers(11)
+      const keys = Awkward.keys(numbers, 20)
+      const keyAt = (at: number) => Awkward.bytesOf(keys[at]!)
       return Effect.gen(function* () {
         let model = new Map<number, number>()
         const { flush, reader, transact } = yield* StateStore
@@ -250,11 +254,11 @@ export function suite(name: string, makeStores: () => Pick<ReturnType<MakeStores
                 const value = numbers.below(256)
                 if (numbers.below(3) === 0) {
                   next.delete(key)
-                  transaction.remove("kv", bytes(key))
+                  transaction.remove("kv", keyAt(key))
                 } else {
                   next.set(key, value)
-                  if (numbers.below(2) === 0) transaction.put("kv", bytes(key), bytes(value))
-                  else transaction.putLate("kv", bytes(key), 1, () => bytes(value))
+                  if (numbers.below(2) === 0) transaction.put("kv", keyAt(key), bytes(value))
+                  else transaction.putLate("kv", keyAt(key), 1, () => bytes(value))
                 }
               }
               if (throws) throw new Error("as planned")
@@ -266,21 +270,23 @@ export function suite(name: string, makeStores: () => Pick<ReturnType<MakeStores
           }
           const inOrder = [...model].sort(([a], [b]) => a - b)
           const read = (range: KeyRange) =>
-            reader.range("kv", range).map(({ key, value }) => [key[0], value[0]])
+            reader
+              .range("kv", range)
+              .map(({ key, value }) => [keys.indexOf(Awkward.textOf(key)), value[0]])
           expect(read({})).toEqual(inOrder)
           const [from, until, limit] = [numbers.below(20), numbers.below(20), numbers.below(8)]
-          expect(read({ from: bytes(from), until: bytes(until), limit })).toEqual(
+          expect(read({ from: keyAt(from), until: keyAt(until), limit })).toEqual(
             inOrder.filter(([key]) => key >= from && key < until).slice(0, limit)
           )
           expect(read({ reverse: true })).toEqual(inOrder.toReversed())
-          expect(read({ from: bytes(from), until: bytes(until), limit, reverse: true })).toEqual(
+          expect(read({ from: keyAt(from), until: keyAt(until), limit, reverse: true })).toEqual(
             inOrder
               .filter(([key]) => key >= from && key < until)
               .reverse()
               .slice(0, limit)
           )
           const key = numbers.below(20)
-          expect(reader.get("kv", bytes(key))?.[0]).toBe(model.get(key))
+          expect(reader.get("kv", keyAt(key))?.[0]).toBe(model.get(key))
           // Sometimes the commits reach the disk meanwhile, sometimes they pile up.
           if (numbers.below(5) === 0) yield* flush
           else if (numbers.below(3) === 0) yield* Effect.yieldNow

@@ -13,13 +13,16 @@ import * as Payload from "../../../src/domain/log/Payload.ts"
 import * as RowChecksum from "../../../src/domain/names/RowChecksum.ts"
 import { Counters } from "../../../src/domain/telemetry/Counters.ts"
 import { ChangeFeed } from "../../../src/domain/watch/ChangeFeed.ts"
+import * as Awkward from "../../support/AwkwardData.ts"
 import { seededNumbers } from "../../support/SeededNumbers.ts"
 import { allKeys, clusterId, groupId, stateOnDisk, text } from "../apply/Replica.ts"
 
 const expiringPut = (name: string, expiresAt: number): Command.Command => ({
   _tag: "Txn",
   compares: [],
-  onSuccess: [{ _tag: "ExpiringPut", key: text(name), value: text("v"), expiry: { expiresAt } }],
+  onSuccess: [
+    { _tag: "ExpiringPut", key: Awkward.bytesOf(name), value: text("v"), expiry: { expiresAt } }
+  ],
   onFailure: []
 })
 
@@ -61,7 +64,9 @@ it("an encoded batch of writes (KvFrame) keeps a put's expiry deadline, and fail
 })
 
 it("the index of expiry deadlines matches a reference model through random puts, deletes, leases and outdated Expire commands", () => {
-  const { below } = seededNumbers(7)
+  const numbers = seededNumbers(7)
+  const { below } = numbers
+  const names = ["the-key-", "the-key-1", ...Awkward.keys(numbers, 10)]
   const { contents, store } = stateOnDisk()
   const state = ReplicatedState.initial({ groupId, clusterId })
   const parts = {
@@ -84,19 +89,19 @@ it("the index of expiry deadlines matches a reference model through random puts,
   // These bytes also begin a row of the index, which the end of the lease must not take for its own.
   const leaseId = `${"0".repeat(16)}${Buffer.from("the-key-").toString("hex")}` as LeaseId
   const model = new Map<string, number | "leased" | "plain">()
-  const nameOf = ({ key }: { readonly key: Uint8Array }) => Buffer.from(key).toString()
+  const nameOf = ({ key }: { readonly key: Uint8Array }) => Awkward.textOf(key)
   let [pending, expiredCount, sparedCount] = [[] as ReadonlyArray<DeadlineIndex.Deadline>, 0, 0]
   const steps: ReadonlyArray<(name: string, time: number) => unknown> = [
     (name, time) => [request(expiringPut(name, time)), model.set(name, time)],
     (name, time) => [request(expiringPut(name, time)), model.set(name, time)],
     (name) => [
-      request({ _tag: "Put", key: text(name), value: text("v") }),
+      request({ _tag: "Put", key: Awkward.bytesOf(name), value: text("v") }),
       model.set(name, "plain")
     ],
-    (name) => [request({ _tag: "Delete", key: text(name) }), model.delete(name)],
+    (name) => [request({ _tag: "Delete", key: Awkward.bytesOf(name) }), model.delete(name)],
     (name) => {
       apply({ _tag: "GrantLease", leaseId, ttlMillis: 1_000 })
-      request({ _tag: "Put", key: text(name), value: text("v"), lease: leaseId })
+      request({ _tag: "Put", key: Awkward.bytesOf(name), value: text("v"), lease: leaseId })
       model.set(name, "leased")
     },
     () => {
@@ -118,7 +123,7 @@ it("the index of expiry deadlines matches a reference model through random puts,
     }
   ]
   for (let round = 0; round < 3_000; round++) {
-    steps[below(steps.length)]!(`the-key-${below(10)}`, below(5))
+    steps[below(steps.length)]!(Awkward.pick(numbers, names), below(5))
     expect(contents().kv.map(nameOf)).toEqual([...model.keys()].toSorted())
     expect(
       DeadlineIndex.list(store.reader, { limit: 99 }).map(

@@ -2,6 +2,7 @@
  * SPEC §7: compares every request with a map, on a plaintext store, a sealed store, and a store that starts
  * sealing midway. No nonce is used twice, and paging stays correct during writes.
  */
+
 import { describe, expect, it } from "@effect/vitest"
 import * as Result from "effect/Result"
 import * as SealedValueStore from "../../../src/domain/apply/SealedValueStore.ts"
@@ -16,6 +17,7 @@ import type { Compare, Operation } from "../../../src/domain/kv/Txn.ts"
 import * as Value from "../../../src/domain/kv/Value.ts"
 import * as Limits from "../../../src/domain/Limits.ts"
 import { Counters } from "../../../src/domain/telemetry/Counters.ts"
+import * as Awkward from "../../support/AwkwardData.ts"
 import { seedCount } from "../../support/SeedCount.ts"
 import { seededNumbers } from "../../support/SeededNumbers.ts"
 import { allKeys, clusterId, groupId, stateOnDisk, storageKeyId, text } from "../apply/Replica.ts"
@@ -98,10 +100,11 @@ for (const { name, plainUntil } of stores) {
       const seen = new Set<string>()
       for (let seed = 1; seed <= seedCount({ few: 4, all: 20 }); seed++) {
         const numbers = seededNumbers(seed)
+        const keys = Awkward.keys(numbers, 16)
         const real = machine({ plainUntil })
         const model = new KvModel()
         for (let step = 0; step < 150; step++) {
-          const command = drawCommand(numbers, model.revision)
+          const command = drawCommand(numbers, keys, model.revision)
           const where = `seed ${seed}, step ${step}, ${command._tag}`
           if (Command.isReadOnly(command)) {
             expect(real.read(command), where).toEqual(model.apply(command))
@@ -126,10 +129,11 @@ for (const { name, plainUntil } of stores) {
     it("a paged range read repeats no key and misses no key that exists throughout, despite writes between pages", () => {
       for (let seed = 1; seed <= seedCount({ few: 4, all: 20 }); seed++) {
         const numbers = seededNumbers(seed)
+        const keys = Awkward.keys(numbers, 16)
         const real = machine({ plainUntil })
         const model = new KvModel()
         const write = () => {
-          const command = drawCommand(numbers, model.revision)
+          const command = drawCommand(numbers, keys, model.revision)
           real.apply(command)
           model.apply(command)
         }

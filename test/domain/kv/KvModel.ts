@@ -9,6 +9,7 @@ import type * as Command from "../../../src/domain/kv/Command.ts"
 import type * as KvResult from "../../../src/domain/kv/Result.ts"
 import type { Span } from "../../../src/domain/kv/Span.ts"
 import type { Compare, Operation, Operator } from "../../../src/domain/kv/Txn.ts"
+import * as Awkward from "../../support/AwkwardData.ts"
 import type { SeededNumbers } from "../../support/SeededNumbers.ts"
 
 interface Stored {
@@ -120,16 +121,15 @@ function isTrue(compare: Compare, stored: ReadonlyMap<string, Stored>): boolean 
   return relation(current.value, textOf(compare.value))
 }
 
-/** Generates a request. There are few keys, made of boundary bytes, so that requests collide. */
-export function drawCommand({ below }: SeededNumbers, revision: number): Command.Command {
-  const bytes = (lengthMax: number) =>
-    Buffer.from(
-      Array.from({ length: below(lengthMax + 1) }, () => [0, 0x61, 0xfe, 0xff][below(4)]!)
-    )
-  const key = () => {
-    const drawn = bytes(2)
-    return drawn.length === 0 ? Buffer.of(0x61) : drawn
-  }
+/** Generates a request. Pass few keys, so that requests collide. */
+export function drawCommand(
+  numbers: SeededNumbers,
+  keys: ReadonlyArray<string>,
+  revision: number
+): Command.Command {
+  const { below } = numbers
+  const bytes = (lengthMax: number) => Awkward.value(numbers, lengthMax)
+  const key = () => Awkward.bytesOf(Awkward.pick(numbers, keys))
   const operation = (): Operation => {
     const tag = (["Put", "Delete", "Get"] as const)[below(3)]!
     return tag === "Put" ? { _tag: tag, key: key(), value: bytes(2) } : { _tag: tag, key: key() }
@@ -148,10 +148,7 @@ export function drawCommand({ below }: SeededNumbers, revision: number): Command
     ]
     return compares[below(3)]!
   }
-  const span = (): Span =>
-    below(2) === 0
-      ? { _tag: "Prefix", prefix: bytes(2) }
-      : { _tag: "Between", from: bytes(2), until: below(3) === 0 ? undefined : key() }
+  const span = (): Span => Awkward.span(numbers, keys).span
   const kind = below(5)
   if (kind === 0) {
     const continuation = below(2) === 0 ? undefined : key()

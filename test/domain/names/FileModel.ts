@@ -5,10 +5,12 @@
  * newest data key, as if every earlier key were retired at once. A run starts with a plaintext file that has
  * leases and grants, and seals it in place.
  */
+
 import * as Result from "effect/Result"
 import * as RewriteRecord from "../../../src/domain/apply/RewriteRecord.ts"
 import type { KeyId, LeaseId, LogIndex, Revision } from "../../../src/domain/Ids.ts"
 import * as Value from "../../../src/domain/kv/Value.ts"
+import * as Limits from "../../../src/domain/Limits.ts"
 import * as LeaseRecord from "../../../src/domain/lease/LeaseRecord.ts"
 import * as Level from "../../../src/domain/level/Level.ts"
 import { headerOf } from "../../../src/domain/names/NameKeys.ts"
@@ -16,6 +18,7 @@ import * as SessionRecord from "../../../src/domain/session/SessionRecord.ts"
 import { keyText } from "../../../src/domain/state/Changes.ts"
 import type { StateReader } from "../../../src/domain/state/StateTransaction.ts"
 import { SortedTable } from "../../../src/layers/storage/MemoryTables.ts"
+import * as Awkward from "../../support/AwkwardData.ts"
 import { grantRow, groupId, keysOf, levelRow, sidecarRow } from "../../support/SealingRows.ts"
 import { type SeededNumbers, seededNumbers } from "../../support/SeededNumbers.ts"
 import { FakeDisk, FakeStore, type FileOptions, type Rows } from "./FakeFile.ts"
@@ -23,8 +26,11 @@ import * as FileChecks from "./FileChecks.ts"
 import { areSame, check, type Expected, isSame, modelTables, secret } from "./FileChecks.ts"
 
 const nameCount = 72
-const nameOf = (number: number) =>
-  Buffer.from(`${number % 7}/${secret}/${number}`.padEnd(number % 12 === 0 ? 900 : 0))
+/** Each name holds the secret, for which the checks search the disk, between its awkward ends. */
+const names = Awkward.keys(seededNumbers(1), nameCount, Limits.keyBytesMax - secret.length).map(
+  (key) => key.slice(0, 2) + secret + key.slice(2)
+)
+const nameOf = (number: number) => Awkward.bytesOf(names[number]!)
 
 const copyOf = (expected: Expected): Expected => ({
   ...expected,

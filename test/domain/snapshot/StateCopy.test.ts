@@ -1,9 +1,11 @@
 /** SPEC §18: a copy that is made while the state changes ends up equal to the state. */
+
 import { describe, expect, it } from "@effect/vitest"
 import { StateCopy } from "../../../src/domain/snapshot/StateCopy.ts"
 import { Changes, changesOf, keyText } from "../../../src/domain/state/Changes.ts"
 import { readerOver } from "../../../src/domain/state/OverlayReader.ts"
 import { type StateReader, type Table, tables } from "../../../src/domain/state/StateTransaction.ts"
+import * as Awkward from "../../support/AwkwardData.ts"
 import { seededNumbers } from "../../support/SeededNumbers.ts"
 
 const empty: StateReader = { get: () => undefined, range: () => [] }
@@ -81,7 +83,7 @@ describe("copying the state while writes continue", () => {
         commit(
           Array.from({ length: 1 + numbers.below(40) }, () => {
             const table = tables[numbers.below(tables.length)]!
-            const key = String.fromCharCode(1 + numbers.below(255), numbers.below(8))
+            const key = Awkward.key(numbers)
             // Some values are so large that only a few fit in a page.
             const value = `${numbers.below(1000)}`.padEnd(numbers.below(5) === 0 ? 60_000 : 1, ".")
             return [table, key, numbers.below(4) === 0 ? undefined : value] as const

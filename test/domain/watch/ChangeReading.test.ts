@@ -1,23 +1,22 @@
 /** SPEC §22: a watcher receives each change to its keys exactly once, wherever it starts. */
+
 import { describe, expect, it } from "vitest"
 import type { Revision } from "../../../src/domain/Ids.ts"
 import * as Span from "../../../src/domain/kv/Span.ts"
 import { ChangeFeed } from "../../../src/domain/watch/ChangeFeed.ts"
+import * as Awkward from "../../support/AwkwardData.ts"
 import { seededNumbers } from "../../support/SeededNumbers.ts"
 import { watchedStore } from "./WatchedStore.ts"
-
-const bytes = (value: string) => new TextEncoder().encode(value)
-const spans: ReadonlyArray<readonly [Span, (key: string) => boolean]> = [
-  [{ _tag: "Prefix", prefix: bytes("") }, () => true],
-  [{ _tag: "Prefix", prefix: bytes("b") }, (key) => key.startsWith("b")],
-  [{ _tag: "Between", from: bytes("a1"), until: bytes("b2") }, (key) => key >= "a1" && key < "b2"],
-  [{ _tag: "Between", from: bytes("b"), until: undefined }, (key) => key >= "b"]
-]
 
 it("a watcher reads the same changes from the in-memory feed as from the stored history, for each key range and start revision", () => {
   const numbers = seededNumbers(43)
   const watched = watchedStore({ bytesMax: 100_000_000 })
-  const key = () => `${"ab"[numbers.below(2)]}${numbers.below(4)}`
+  const keys = Awkward.keys(numbers, 8)
+  const key = () => Awkward.pick(numbers, keys)
+  const spans = [
+    { span: Span.all, has: () => true },
+    ...Array.from({ length: 5 }, () => Awkward.span(numbers, keys))
+  ]
   for (let round = 0; round < 1_500; round++) {
     const size = numbers.below(50) === 0 ? 90_000 : numbers.below(50)
     watched.request(Array.from({ length: 1 + numbers.below(3) }, () => [key(), "v".repeat(size)]))
@@ -26,13 +25,13 @@ it("a watcher reads the same changes from the in-memory feed as from the stored 
   /** This feed is empty, so everything is read from the state. */
   const empty = new ChangeFeed((last + 1) as Revision)
   expect(watched.feed.since, "memory has the newest alone").toBeGreaterThan(1)
-  for (const [span, isWatched] of spans) {
+  for (const { has, span } of spans) {
     for (const from of [1, 700, watched.feed.since, last - 3, last + 1]) {
       const expected = watched.told
         .filter(({ revision }) => revision >= from)
         .map(({ changes, revision }) => ({
           revision,
-          changes: changes.filter((change) => isWatched(change.slice(0, 2)))
+          changes: changes.filter((change) => has(change.slice(0, change.indexOf("="))))
         }))
         .filter(({ changes }) => changes.length > 0)
       expect(watched.read(from, span).found).toEqual(expected)

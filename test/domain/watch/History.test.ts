@@ -6,6 +6,7 @@ import type { GroupId, LogIndex, Revision } from "../../../src/domain/Ids.ts"
 import * as Value from "../../../src/domain/kv/Value.ts"
 import * as History from "../../../src/domain/watch/History.ts"
 import * as HistoryRecord from "../../../src/domain/watch/HistoryRecord.ts"
+import * as Awkward from "../../support/AwkwardData.ts"
 import { seededNumbers } from "../../support/SeededNumbers.ts"
 import { type Step, watchedStore } from "./WatchedStore.ts"
 
@@ -16,13 +17,13 @@ describe("the history of changes for watchers (SPEC §22)", () => {
   it("stays within its byte limit by dropping the oldest revisions whole, and keeps every later change", () => {
     const numbers = seededNumbers(41)
     for (const isSealed of [false, true]) {
-      const bytesMax = 4_000
+      const [bytesMax, keys] = [20_000, Awkward.keys(numbers, 12)]
       const watched = watchedStore({ bytesMax, isSealed })
       const liveKeys = new Set<string>()
       let forgotten = 0
       for (let round = 0; round < 600; round++) {
         const steps = Array.from({ length: 1 + numbers.below(4) }, (): Step => {
-          const key = `k${numbers.below(12)}`
+          const key = Awkward.pick(numbers, keys)
           if (liveKeys.has(key) && numbers.below(4) === 0) return [key, undefined]
           liveKeys.add(key)
           return [key, "v".repeat(numbers.below(60))]

@@ -1,6 +1,8 @@
 /** Compares the tree's lookups with a list, and bounds the comparisons for any choice of keys. */
+
 import { describe, expect, it } from "vitest"
 import * as IntervalTree from "../../../src/domain/watch/IntervalTree.ts"
+import * as Awkward from "../../support/AwkwardData.ts"
 import { seededNumbers } from "../../support/SeededNumbers.ts"
 
 type Tree = IntervalTree.IntervalTree<IntervalTree.Interval>
@@ -29,9 +31,10 @@ const name = (at: number) => `tiny/${String(at).padStart(6, "0")}`
 describe("IntervalTree", () => {
   it("finds the same intervals that contain a key as a linear search does, sorted by their start", () => {
     const numbers = seededNumbers(11)
-    const text = () =>
-      Array.from({ length: numbers.below(4) }, () => "ab\u00ff"[numbers.below(3)]).join("")
-    const textOf = ({ from, until }: IntervalTree.Interval) => JSON.stringify([from, until])
+    const texts = ["", ...Awkward.keys(numbers, 16)]
+    const text = () => Awkward.pick(numbers, texts)
+    const textOf = ({ from, until }: IntervalTree.Interval) =>
+      `${texts.indexOf(from)} ${texts.indexOf(until!)}`
     const model = new Map<string, IntervalTree.Interval>()
     let tree: Tree
     let foundCount = 0

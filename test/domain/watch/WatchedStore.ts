@@ -1,4 +1,5 @@
 /** A store with a history, and a list of every change that was ever made to it. */
+
 import * as ReplicatedState from "../../../src/domain/apply/ReplicatedState.ts"
 import { open } from "../../../src/domain/apply/SealedValueStore.ts"
 import * as StoreChanges from "../../../src/domain/apply/StoreChanges.ts"
@@ -13,6 +14,7 @@ import { Counters } from "../../../src/domain/telemetry/Counters.ts"
 import { ChangeFeed } from "../../../src/domain/watch/ChangeFeed.ts"
 import * as ChangeReading from "../../../src/domain/watch/ChangeReading.ts"
 import * as History from "../../../src/domain/watch/History.ts"
+import * as Awkward from "../../support/AwkwardData.ts"
 import { allKeys, clusterId, groupId, stateOnDisk, storageKeyId, text } from "../apply/Replica.ts"
 
 export type Step = readonly [key: string, value: string | undefined]
@@ -65,8 +67,8 @@ export function watchedStore({
       store.transact((transaction) => {
         StoreChanges.change({ ...parts, transaction }, (values) => {
           for (const [key, value] of steps) {
-            if (value === undefined) values.remove(text(key))
-            else values.put(text(key), text(value))
+            if (value === undefined) values.remove(Awkward.bytesOf(key))
+            else values.put(Awkward.bytesOf(key), text(value))
           }
         })
         StoreChanges.trimHistory({ ...parts, transaction: counting(transaction) })
@@ -101,7 +103,7 @@ export function watchedStore({
           found.push({
             revision,
             changes: changes.map((change) => {
-              const key = Buffer.from(change.key).toString()
+              const key = Awkward.textOf(change.key)
               return `${key}=${change._tag === "Put" ? Buffer.from(change.value) : "-"}`
             })
           })
