@@ -1,11 +1,12 @@
 /**
- * `npm run -s campaign -- --minutes N`: runs the simulator, the nemesis, power losses, the fuzzer and planted
- * bugs in turn until the time is up. A random search gets a new seed in each turn.
+ * `npm run -s campaign -- --minutes N`: runs the simulator, lives of a node, the nemesis, power losses, the
+ * fuzzer and planted bugs in turn until the time is up. A random search gets a new seed in each turn.
  *
  * A turn that has started runs to its end, which can take some minutes. A failed turn prints all its output,
  * with the seed and the command that repeats it. The last line is `turns N, failed N`. The exit code is 0
  * only if no turn failed.
  */
+
 import { randomInt } from "node:crypto"
 import { availableParallelism } from "node:os"
 import * as Clock from "effect/Clock"
@@ -15,6 +16,7 @@ import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
 import * as PlantedBugs from "../test/simulation/PlantedBugs.ts"
 import * as LongRun from "./processes/LongRun.ts"
+import * as Postgres from "./processes/Postgres.ts"
 import * as ScriptCommand from "./ScriptCommand.ts"
 
 class CampaignFailed extends Data.TaggedError("CampaignFailed")<{ readonly message: string }> {}
@@ -26,6 +28,7 @@ const workers = ["--workers", String(availableParallelism())]
 
 const turns: ReadonlyArray<() => Turn> = [
   () => ["simulate", "--seeds", "100", ...workers],
+  () => ["life", "--seeds", "8"],
   () => ["sealing-bugs"],
   () => ["nemesis", "--episodes", "1"],
   () => ["power-loss", "--images", "60"],
@@ -34,6 +37,7 @@ const turns: ReadonlyArray<() => Turn> = [
   () => ["simulate", "--story", "--seeds", "30", ...workers],
   () => ["simulate", "--damage", "--seeds", "60", ...workers],
   () => ["simulate", "--story", "--seeds", "30", ...workers],
+  () => ["life", "--seeds", "4", ...(Postgres.missing === undefined ? ["--database"] : [])],
   () => ["fuzz", "--inputs", "500000"],
   () => ["simulate", "--planted", "--bug", pickRandom(Object.keys(PlantedBugs.all))]
 ]
