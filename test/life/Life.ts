@@ -3,12 +3,14 @@
  * restarts, the encryption, rotations, scrubs and every kind of copy. A seed decides all calls, but not the
  * timing of the node. Proof: `Life.test.ts`, `DatabaseLife.test.ts`.
  */
+
 import assert from "node:assert/strict"
 import { existsSync, rmSync } from "node:fs"
 import { join } from "node:path"
 import * as NodeFileSystem from "@effect/platform-node/NodeFileSystem"
 import { PgClient } from "@effect/sql-pg"
 import * as Cause from "effect/Cause"
+import * as Clock from "effect/Clock"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
@@ -156,7 +158,7 @@ const events: Record<string, Step> = {
     yield* KvExport.toFile(yield* KvStore, pathOf("file"))
     yield* raiseLevel.pipe(
       Effect.andThen(runProcedure(importKeys({ from: pathOf("file") }))),
-      Effect.andThen(compareCopy({ model: model.withoutLeased(), numbers })),
+      Effect.andThen(compareCopy({ ...world, model: model.withoutLeased() })),
       Effect.provide(copyOf(world, numbers.below(2) === 0))
     )
   })
@@ -192,7 +194,7 @@ function planOf({ numbers }: World): ReadonlyArray<readonly [string, Step]> {
   ].flatMap((event) => [event, ...shuffled(Writes.kinds).slice(0, 3)])
 }
 
-/** Returns the largest share of its allowed size that the store took. A failure names the seed and the steps. */
+/** Returns the largest share of its allowed size that the store took. A failure names the seed. */
 export const run = (options: Options): Effect.Effect<number, Error> => {
   const steps: Array<string> = []
   const command = `npm run -s life -- --seed ${options.seed}${options.databaseUrl ? " --database" : ""}`
@@ -219,7 +221,15 @@ const live = Effect.fnUntraced(function* (options: Options, steps: Array<string>
     node = yield* Effect.setContext(Scope.provide(open(world), scope), surrounding)
   })
   const pathOf = (name: string) => join(directory, name)
-  const world: World = { ...options, model, numbers, pathOf, ports: yield* keptPorts(2), restart }
+  const world: World = {
+    ...options,
+    model,
+    numbers,
+    pathOf,
+    ports: yield* keptPorts(2),
+    restart,
+    startMillis: yield* Clock.currentTimeMillis
+  }
   const onNode = <A, E, R>(effect: Effect.Effect<A, E, R>) =>
     Effect.provide(Effect.scoped(effect), node)
   yield* restart()

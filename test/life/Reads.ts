@@ -1,8 +1,10 @@
 /** Compares what the public calls return with the model. */
+
 import assert from "node:assert/strict"
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
 import type { Revision } from "../../src/domain/Ids.ts"
+import * as Span from "../../src/domain/kv/Span.ts"
 import type { ChangeSet } from "../../src/domain/watch/Change.ts"
 import { Kv, KvSpan, KvStore, NodeStatus, Watch } from "../../src/index.ts"
 import * as Awkward from "../support/AwkwardData.ts"
@@ -12,6 +14,7 @@ import { lineOf, type Model } from "./Model.ts"
 export interface World {
   readonly model: Model
   readonly numbers: SeededNumbers
+  readonly startMillis: number
 }
 
 const everything: Awkward.DrawnSpan = { span: KvSpan.all, has: () => true }
@@ -83,10 +86,12 @@ export const compareChanges = Effect.fnUntraced(function* (
   from: Revision
 ) {
   const changes = model.changes.filter(({ revision }) => revision >= from)
-  const drawn = Awkward.span(
+  const candidate = Awkward.span(
     numbers,
     changes.map(({ key }) => key)
   )
+  // A watch takes the span below 0x00 for the empty key, and refuses it.
+  const drawn = Span.soleKeyOf(candidate.span)?.length === 0 ? everything : candidate
   const expected = changes
     .filter(({ key }) => drawn.has(key))
     .map(({ line, revision }) => `${revision} ${line}`)

@@ -10,7 +10,7 @@ import type { World } from "./Reads.ts"
 
 const { bytesOf, pick } = Awkward
 
-/** A node writes its state file before it reads several pages at one revision. The second read ends that view. */
+/** A node writes its state file before it opens a view. The second read ends that view. */
 export const flush = KvStore.use((store) =>
   Effect.forEach([KvSpan.all, KvSpan.key("")], (span) =>
     store.range({ span, limit: 1, keysOnly: true, viewId: "flush" })
@@ -51,17 +51,18 @@ const writeAll = Effect.fnUntraced(function* ({ model }: World, writes: Array<Wr
   }
 })
 
-const startMillis = Date.now()
 /** The last bytes of the later deadline, which precede the key in the index, are 0x00 or 0xFF. */
-const deadlines = [
+const deadlinesOf = (startMillis: number) => [
   startMillis + Limits.leaseMillisMax,
   (Math.ceil(startMillis / 2 ** 32) + 99) * 2 ** 32
 ]
 const leaseIds = ["00", "03", "ff"].map((byte) => LeaseId.make(byte.repeat(16)))
 
-const drawContent = ({ numbers }: World, bytesMax?: number): Content => ({
+const drawContent = ({ numbers, startMillis }: World, bytesMax?: number): Content => ({
   value: Awkward.value(numbers, bytesMax),
-  ...(numbers.below(4) === 0 && { expiresAt: pick(numbers, deadlines) - numbers.below(3) })
+  ...(numbers.below(4) === 0 && {
+    expiresAt: pick(numbers, deadlinesOf(startMillis)) - numbers.below(3)
+  })
 })
 
 const drawKeys = ({ model, numbers }: World): Array<string> => {
@@ -121,7 +122,7 @@ export const kinds = {
   }),
   "let a key expire": Effect.fnUntraced(function* (world: World) {
     const key = Awkward.near(world.numbers, world.model.keys)
-    yield* writeOne(world, [key, { ...drawContent(world), expiresAt: startMillis - 60_000 }])
+    yield* writeOne(world, [key, { ...drawContent(world), expiresAt: world.startMillis - 60_000 }])
     assert.equal(yield* Kv.get(bytesOf(key)), undefined)
     world.model.apply(deletesOf([key]))
   })

@@ -69,7 +69,7 @@ const payloadBytesMax = chunkBytes + rowHeaderBytes + keyBytesMax + Limits.state
 
 const pieceBytesMax = 4 * Limits.mebibyte
 
-/** Cuts a chunk with a very large row, so that each piece fits in a frame of a file and in an RPC's answer. */
+/** Cuts a chunk with a very large row, so that each piece fits in a frame of a file or of an RPC. */
 export const cutChunk = <Bytes extends Uint8Array>(chunk: Bytes): Array<Bytes> =>
   Array.from(
     { length: Math.max(1, Math.ceil(chunk.length / pieceBytesMax)) },

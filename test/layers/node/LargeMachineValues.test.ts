@@ -1,4 +1,4 @@
-/** No leader can refuse what a program's own state machine writes, so every copy of the state must take it. */
+/** No leader can refuse what a program's own state machine writes, so every copy must take it. */
 import { join } from "node:path"
 import { expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
