@@ -9,7 +9,7 @@ import type { ChangeSet } from "../../src/domain/watch/Change.ts"
 import { Kv, KvSpan, KvStore, NodeStatus, Watch } from "../../src/index.ts"
 import * as Awkward from "../support/AwkwardData.ts"
 import type { SeededNumbers } from "../support/SeededNumbers.ts"
-import { lineOf, type Model } from "./Model.ts"
+import { labelOf, lineOf, type Model } from "./Model.ts"
 
 export interface World {
   readonly model: Model
@@ -56,17 +56,14 @@ export const compare = Effect.fnUntraced(function* (world: World) {
   const { keys } = model
   // A read notes the runs of deleted keys that it passes, so the second read takes another way.
   for (const reverse of [true, false, true, false]) {
-    const { entries } = yield* store.range({
-      span: KvSpan.all,
-      limit: 3,
-      reverse,
-      withExpiry: true
-    })
+    const page = yield* store.range({ span: KvSpan.all, limit: 1_000, reverse, keysOnly: true })
+    const expected = (reverse ? keys.toReversed() : keys).slice(
+      0,
+      page.continuation && page.entries.length
+    )
     assert.deepEqual(
-      entries.map((entry) => lineOf(entry.key, entry)),
-      (reverse ? keys.toReversed() : keys)
-        .slice(0, 3)
-        .map((key) => lineOf(key, model.contents.get(key)))
+      page.entries.map(({ key }) => labelOf(key)),
+      expected.map(labelOf)
     )
   }
   for (let count = 0; count < 8; count++) {

@@ -99,6 +99,11 @@ export const kinds = {
   "delete a run": (world: World) =>
     writeAll(world, deletesOf(Awkward.run(world.numbers, world.model.keys))),
   "delete at both ends": Effect.fnUntraced(function* (world: World) {
+    // Some keys that begin with 0x00 or 0xFF are to remain.
+    yield* writeAll(
+      world,
+      Awkward.keys(world.numbers, 100).map((key) => [key, drawContent(world, 40)])
+    )
     const keys = Awkward.inOrder(world.numbers, world.model.keys, "alternating")
     yield* flush
     for (const write of deletesOf(keys.slice(0, 40))) yield* writeOne(world, write)
