@@ -10,6 +10,7 @@ import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import { EncryptionNotBootstrapped } from "../../domain/encryption/Errors.ts"
+import type { KeySlot } from "../../domain/encryption/KeySlot.ts"
 import * as Limits from "../../domain/Limits.ts"
 import type { Head } from "../../domain/snapshot/SnapshotFile.ts"
 import * as SnapshotProof from "../../domain/snapshot/SnapshotProof.ts"
@@ -17,6 +18,7 @@ import type * as RpcClientSocket from "../client/RpcClientSocket.ts"
 import * as InputFile from "../operations/InputFile.ts"
 import type { Page } from "../operations/SnapshotKeys.ts"
 import * as SnapshotReading from "../operations/SnapshotReading.ts"
+import type { Rewrapped } from "../operations/SnapshotRewrap.ts"
 import * as SnapshotSave from "../operations/SnapshotSave.ts"
 import * as Connection from "../wire/Connection.ts"
 import * as Client from "./Client.ts"
@@ -278,6 +280,24 @@ const requestProof = (client: RpcClientSocket.Client) => (begin: Uint8Array) =>
     return Effect.as(Output.complain(text), SnapshotProof.unknown)
   })
 
+/** Says why the new file might not be the replacement that the operator wants. */
+function rewrapWarningsOf(
+  { clusterId, givenSlot, isProven, unprovenSlots }: Rewrapped,
+  cluster: { readonly clusterId: string; readonly slots: ReadonlyArray<KeySlot> }
+): ReadonlyArray<string> {
+  const hasSeveralKeks = cluster.slots.filter(({ kind }) => kind === "node").length > 1
+  return [
+    clusterId !== cluster.clusterId &&
+      `the snapshot is from cluster ${clusterId}, but the new file is encrypted for the KEKs of cluster ${cluster.clusterId}. A restore changes a cluster's id; if that is not the cause, check the address, and rewrap the old file again`,
+    isProven &&
+      unprovenSlots.length > 0 &&
+      `the new file has no known proof of origin for these slots, so a restore with their KEKs can refuse it: ${unprovenSlots.join(", ")}. Rewrap the old file again through a node that has the KEK that you will keep`,
+    hasSeveralKeks &&
+      givenSlot?.kind === "node" &&
+      `the KEK that you passed (slot ${givenSlot.name}) still decrypts the new file. If you are replacing that KEK, rewrap after \`sealog encryption rotate-kek\``
+  ].filter((warning) => warning !== false)
+}
+
 const rewrap = Command.make(
   "rewrap",
   {
@@ -298,9 +318,14 @@ const rewrap = Command.make(
     const { fingerprint, kek } = yield* client.encryptionStatus
     if (kek === undefined) return yield* new EncryptionNotBootstrapped({})
     const { slots } = kek
+    const { clusterId } = yield* client.status
+    const nodeSlot = Effect.match(client.encryptionStatus, {
+      onSuccess: (status) => status.kek?.own,
+      onFailure: () => undefined
+    })
     const result = yield* Effect.provide(
       Progress.metered(
-        rewrap({ path, out, slots, authentication: flags, prove: requestProof(client) })
+        rewrap({ path, out, slots, authentication: flags, prove: requestProof(client), nodeSlot })
       ).pipe(Signals.cleanUpOnHangup),
       yield* KekSource.layerOf(flags)
     )
@@ -315,10 +340,14 @@ const rewrap = Command.make(
         slots: names,
         revision: result.revision,
         authenticated: result.wasAuthenticated,
-        proven: result.isProven
+        proven: result.isProven,
+        unprovenSlots: result.unprovenSlots,
+        clusterId: result.clusterId,
+        kekClusterId: clusterId
       },
-      text: `${out} holds the same snapshot, and the KEK of any of these slots can decrypt it: ${names.join(", ")}; ${result.isProven ? "you can delete the old file" : "keep the old file, because the new file lacks a proof of origin"}${paperNote}${result.wasAuthenticated ? "" : `\n${unauthenticatedNote}: ${out} is only as trustworthy as the place where the old file was kept`}`
+      text: `${out} holds the same snapshot, and the KEK of any of these slots can decrypt it: ${names.join(", ")}; ${result.isProven ? "keep the old file and its KEK until `sealog snapshot verify` accepts the new file with the KEK that you will keep" : "keep the old file, because the new file lacks a proof of origin"}${paperNote}${result.wasAuthenticated ? "" : `\n${unauthenticatedNote}: ${out} is only as trustworthy as the place where the old file was kept`}`
     })
+    yield* Warnings.print(rewrapWarningsOf(result, { clusterId, slots }))
   }, Effect.scoped)
 ).pipe(
   Command.withDescription(

@@ -6,7 +6,7 @@
  * KEK.
  *
  * The stored values do not change. An incomplete copy is rejected when it is read.
- * Proof: `test/e2e/RecoveryKey.test.ts`.
+ * Proof: `test/layers/command/Snapshot.test.ts`, `test/e2e/RecoveryKey.test.ts`.
  */
 import { randomFillSync, randomInt } from "node:crypto"
 import * as Effect from "effect/Effect"
@@ -52,6 +52,22 @@ export interface Options {
    * create that proof itself.
    */
   readonly prove: (begin: Uint8Array) => Effect.Effect<SnapshotProof.Origin>
+  /** Asks for the slot of the newest KEK that the node has loaded. `prove` can change the answer. */
+  readonly nodeSlot: Effect.Effect<string | undefined>
+}
+
+/** What the KEKs of the slots can do with the new file. */
+interface Coverage {
+  /** True if the file's header has a proof of origin, which a restore can verify with a KEK. */
+  readonly isProven: boolean
+  /** The slots for nodes whose KEK is not known to verify the file's origin. */
+  readonly unprovenSlots: ReadonlyArray<string>
+  /** The slot of the KEK that opened the old file, if that KEK opens the new file too. */
+  readonly givenSlot: KeySlot | undefined
+}
+
+export interface Rewrapped extends Coverage, Pick<Head, "clusterId" | "revision"> {
+  readonly wasAuthenticated: boolean
 }
 
 export const rewrap = Effect.fnUntraced(function* (options: Options) {
@@ -91,7 +107,8 @@ export const rewrap = Effect.fnUntraced(function* (options: Options) {
       })
       const last = writing ?? (yield* begin(of))
       yield* write(last.end())
-      return { revision: head!.revision, wasAuthenticated, isProven: last.isProven }
+      const { clusterId, revision } = head!
+      return { clusterId, revision, wasAuthenticated, ...last.coverage } satisfies Rewrapped
     })
   ).pipe(Effect.catchTag("PlatformError", (cause) => Effect.fail(notWritten(out)(cause))))
 })
@@ -101,24 +118,44 @@ type Slots = ReadonlyArray<KeySlot>
 interface NewHead {
   readonly head: Head
   readonly key: DataKey
+  readonly coverage: Coverage
 }
 
 /**
  * Returns the header and the encryption key of the new file. The header includes any available proofs of the
  * file's origin.
  */
-const makeHead = Effect.fnUntraced(function* (old: Head, { prove, slots }: Options) {
+const makeHead = Effect.fnUntraced(function* (old: Head, { nodeSlot, prove, slots }: Options) {
   const key = generateKey(old)
   const slot = { keyId: key.id, wrapped: SlottedDek.seal({ slots, isExposed: false }, key) }
   const head: Head = { ...old, slot, origin: SnapshotProof.unknown }
   const begin = SnapshotFile.provable(head)
   const origin = yield* prove(begin)
   const kek = yield* Effect.flatMap(KekProvider, ({ load }) => load)
-  const isOpen = kek !== undefined && slots.some(({ publicKey }) => publicKey === kek.slotKey)
-  const own = isOpen ? [SnapshotProof.prove(SnapshotProof.keyOf(kek), begin)] : []
+  const givenSlot = slots.find(({ publicKey }) => publicKey === kek?.slotKey)
+  const givenKey = givenSlot && kek && SnapshotProof.keyOf(kek)
+  const own = givenKey === undefined ? [] : [SnapshotProof.prove(givenKey, begin)]
   const proofs = origin.proofs.length > 0 ? origin.proofs : own
-  return { head: { ...head, origin: { ...origin, proofs } }, key } satisfies NewHead
+  const provenNames = [
+    origin.proofs.length > 0 ? yield* nodeSlot : undefined,
+    givenKey && SnapshotProof.isProven(givenKey, begin, { proofs }) ? givenSlot.name : undefined
+  ]
+  const unprovenSlots = unprovenAmong(slots, provenNames, proofs.length)
+  const coverage = { isProven: proofs.length > 0, unprovenSlots, givenSlot }
+  return { head: { ...head, origin: { ...origin, proofs } }, key, coverage } satisfies NewHead
 })
+
+/** A proof does not name its KEK. So the other slots count as proven only if a proof is left for each. */
+function unprovenAmong(
+  slots: Slots,
+  provenNames: ReadonlyArray<string | undefined>,
+  proofCount: number
+): ReadonlyArray<string> {
+  const others = slots.filter(({ name }) => !provenNames.includes(name))
+  const names = others.filter(({ kind }) => kind === "node").map(({ name }) => name)
+  const spareCount = proofCount - (slots.length - others.length)
+  return spareCount >= names.length ? [] : names
+}
 
 /** Returns the snapshot's metadata rows, with every data key re-encrypted for the KEKs in `slots`. */
 const rewrapKeys = Effect.fnUntraced(function* (
@@ -152,14 +189,13 @@ interface Parts extends NewHead {
 
 /** Encodes one snapshot file. An instance has mutable state, so it cannot be reused. */
 class Writer {
-  /** True if the file's header has a proof of origin, which a restore can verify with a KEK. */
-  readonly isProven: boolean
+  readonly coverage: Coverage
   private readonly encoder: SnapshotEncoder
   private readonly file: SnapshotFile.SnapshotFileWriter
   private readonly small: ReadonlyArray<TableRow>
 
-  constructor({ head, key, of, small }: Parts) {
-    this.isProven = head.origin.proofs.length > 0
+  constructor({ coverage, head, key, of, small }: Parts) {
+    this.coverage = coverage
     this.encoder = new SnapshotEncoder(of)
     this.file = new SnapshotFile.SnapshotFileWriter(head, key)
     this.small = small

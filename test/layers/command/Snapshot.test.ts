@@ -1,9 +1,11 @@
-/** What `sealog snapshot …` says of a file that it cannot use. */
+/** What `sealog snapshot …` says of a file that it cannot use, and of a copy that may not replace its original. */
 import { readFileSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
 import { assert, describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
+import * as KekProviderFile from "../../../src/layers/encryption/KekProviderFile.ts"
 import * as KekProviderNone from "../../../src/layers/encryption/KekProviderNone.ts"
+import { run } from "../../support/CommandInProcess.ts"
 import { kekValue } from "../../support/MemoryNode.ts"
 import * as Process from "../../support/ProcessSealog.ts"
 import { servedNode, servedNodeAt } from "../../support/ServedNode.ts"
@@ -84,6 +86,72 @@ describe("`snapshot rewrap` of a plaintext snapshot file", () => {
       ])
       const unwritable = yield* Process.sealog(...line.with(4, ""))
       expect(unwritable.stderr).toMatch(/cannot create the snapshot file.*\(SnapshotNotWritten\)/)
+    })
+  )
+})
+
+describe("`snapshot rewrap` of an encrypted snapshot file", () => {
+  /** An encrypted node with a backup. The node reads its KEK from `live`, which is a copy of `kek`. */
+  const setUp = Effect.fnUntraced(function* (kekByte: number) {
+    const directory = yield* Process.temporaryDirectory
+    const at = (name: string) => join(directory, name)
+    const writeKek = (name: string, byte: number) =>
+      writeFileSync(at(name), Buffer.alloc(32, byte), { mode: 0o600 })
+    for (const name of ["kek", "live"]) writeKek(name, kekByte)
+    const { address } = yield* servedNodeAt({ kek: KekProviderFile.layer({ path: at("live") }) })
+    const ask = (...line: ReadonlyArray<string>) => Process.succeed(...line, "--endpoint", address)
+    yield* ask("upgrade", "finish")
+    yield* ask("encryption", "enable-storage-envelope")
+    const saved = JSON.parse(yield* ask("snapshot", "save", "--out", at("saved"), "--json"))
+    const rewrap = (out: string, ...flags: ReadonlyArray<string>) =>
+      run(
+        ["snapshot", "rewrap", at("saved"), "--out", at(out), "--kek-file", at("kek"), ...flags],
+        {
+          environment: { SEALOG_ENDPOINT: address }
+        }
+      )
+    return { address, ask, at, clusterId: saved.clusterId as string, rewrap, writeKek }
+  })
+
+  it.live("advises a verification before any deletion, and warns only at another cluster", () =>
+    Effect.gen(function* () {
+      const { clusterId, rewrap } = yield* setUp(1)
+      const staging = yield* setUp(2)
+      expect(yield* rewrap("here")).toMatchObject({
+        stdout: expect.stringMatching(/keep the old file .* until `sealog snapshot verify`/),
+        stderr: ""
+      })
+      const elsewhere = yield* rewrap("there", "--json", "--endpoint", staging.address)
+      expect(Process.json(elsewhere)).toMatchObject({
+        clusterId,
+        kekClusterId: staging.clusterId,
+        unprovenSlots: []
+      })
+      expect(elsewhere.stderr).toMatch(new RegExp(`warning: .*${clusterId}.*${staging.clusterId}`))
+    })
+  )
+
+  it.live("names the slots whose KEK refuses the copy, until the node has loaded those KEKs", () =>
+    Effect.gen(function* () {
+      const { ask, at, rewrap, writeKek } = yield* setUp(1)
+      const names = ["second", "third"]
+      yield* ask("encryption", "slot", "add", "paper", "--recovery")
+      for (const [index, name] of names.entries()) {
+        writeKek(name, index + 2)
+        yield* ask("encryption", "slot", "add", name, "--kek-file", at(name))
+      }
+      for (const loadedCount of [0, 1, 2]) {
+        writeKek("live", loadedCount + 1)
+        const [out, unprovenSlots] = [`copy-${loadedCount}`, names.slice(loadedCount)]
+        const result = yield* rewrap(out, "--json")
+        expect(Process.json(result)).toMatchObject({ proven: true, unprovenSlots })
+        expect(result.stderr).toMatch(/still decrypts the new file.*rotate-kek/)
+        for (const name of names) {
+          const { code } = yield* run(["snapshot", "verify", at(out), "--kek-file", at(name)])
+          const isUnproven = unprovenSlots.includes(name)
+          expect([code === 1, result.stderr.includes(name)]).toEqual([isUnproven, isUnproven])
+        }
+      }
     })
   )
 })
