@@ -61,12 +61,14 @@ export interface Source {
   readonly span?: Span.Span
   /** Exports leased keys too. An import makes them permanent. */
   readonly includesLeased?: boolean
+  /** Returns a warning about the pages that were read, if there is one. */
+  readonly warning?: () => string | undefined
 }
 
 export interface Summary extends ExportSummary, Pick<RangePage, "lost"> {
   /** The number of leased keys that were left out. */
   readonly skippedLeased: number
-  /** Set if leased keys were exported, or might have been. */
+  /** Set if leased or expired keys were exported, or might have been. */
   readonly warning?: string
 }
 
@@ -142,26 +144,30 @@ const exportAll = Effect.fnUntraced(function* <E>(
   )
   yield* write(writer.end(revisions!))
   const skippedLeased = includesLeased ? 0 : leasedCount
+  const warning = [
+    source.warning?.(),
+    leaseWarning(knowsLeases ? leasedCount - skippedLeased : undefined)
+  ]
+    .filter(Boolean)
+    .join(". Also, ")
   const summary: Summary = {
     count,
     ...revisions!,
     skippedLeased,
-    ...leaseWarning(knowsLeases ? leasedCount - skippedLeased : undefined),
+    ...(warning !== "" && { warning }),
     ...(skipsDamaged && { lost })
   }
   return summary
 }, Effect.scoped)
 
 /** `count` is the number of leased keys in the export, if it is known. */
-function leaseWarning(count: number | undefined): Pick<Summary, "warning"> {
-  if (count === 0) return {}
+function leaseWarning(count: number | undefined): string | undefined {
+  if (count === 0) return undefined
   const fact =
     count === undefined
       ? "the node runs an earlier release that does not report leases, so the export may hold leased keys"
       : `the export holds ${count} leased keys`
-  return {
-    warning: `${fact}; after an import, such keys never expire, and their locks stay held until you delete the keys`
-  }
+  return `${fact}; after an import, such keys never expire, and their locks stay held until you delete the keys`
 }
 
 /**
