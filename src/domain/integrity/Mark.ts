@@ -1,5 +1,6 @@
 /** The mark of a member whose state is damaged (SPEC §26). A mark never contains the name of a key. */
 import * as CacheAdvice from "../CacheAdvice.ts"
+import * as RescueAdvice from "../RescueAdvice.ts"
 
 /**
  * How the damage was found, from the mildest finding to the gravest. A graver reason replaces a milder one.
@@ -22,8 +23,7 @@ export const isConvicted = (reason: Reason | undefined): boolean =>
   reason !== undefined && reason !== "differs"
 
 /** What to do with a last copy that cannot be repaired in place. */
-export const recoverAdvice =
-  "Stop the node, run `sealog recover --data-dir DIRECTORY --into NEW --skip-damaged`, and start the node on NEW"
+export const recoverAdvice = `Check first: ${RescueAdvice.withoutKek} with --skip-damaged. Otherwise stop the node, run \`sealog recover --data-dir DIRECTORY --into NEW --skip-damaged\`, and start the node on NEW`
 
 /** What a node that is not the last copy says when it halts at damage. */
 export const rebuildAdvice =

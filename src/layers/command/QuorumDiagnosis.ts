@@ -25,13 +25,16 @@ import * as Progress from "./Progress.ts"
 export class QuorumMissing extends Data.TaggedError("QuorumMissing")<{
   readonly nodeName: string
   readonly members: ReadonlyArray<Health.Presence>
+  /** The result of `Health.rescueOf`. */
+  readonly rescue: string | undefined
 }> {
   override get message() {
     const voters = this.members.filter(({ votes }) => votes)
     if (voters.length === 0)
       return `${this.nodeName} does not know the cluster's voters yet; ask another node`
     const count = voters.filter(({ isReachable }) => !isReachable).length
-    return `${this.nodeName} cannot reach a quorum: ${count} of ${voters.length} voters ${count === 1 ? "does" : "do"} not answer. Start ${absentOf(this.members).join(", ")}, or check the network. If those nodes are permanently lost, see \`sealog recover --help\``
+    const rescue = this.rescue === undefined ? "" : `; ${this.rescue}`
+    return `${this.nodeName} cannot reach a quorum: ${count} of ${voters.length} voters ${count === 1 ? "does" : "do"} not answer${rescue}. Start ${absentOf(this.members).join(", ")}, or check the network. If those nodes are permanently lost, see \`sealog recover --help\``
   }
 }
 
@@ -39,10 +42,14 @@ const absentOf = (members: ReadonlyArray<Health.Presence>) =>
   members.filter(({ isReachable }) => !isReachable).map(({ nodeName }) => nodeName)
 
 /** Lists the unreachable members in one sentence. Returns `undefined` if `nodeName` can reach them all. */
-export const sentenceOf = (nodeName: string, members: ReadonlyArray<Health.Presence>) => {
+export const sentenceOf = (
+  nodeName: string,
+  members: ReadonlyArray<Health.Presence>,
+  rescue?: string
+) => {
   const absent = absentOf(members)
   if (absent.length === 0) return undefined
-  if (!Health.hasQuorum(members)) return new QuorumMissing({ nodeName, members }).message
+  if (!Health.hasQuorum(members)) return new QuorumMissing({ nodeName, members, rescue }).message
   return `${absent.join(", ")} ${absent.length === 1 ? "does" : "do"} not answer`
 }
 
@@ -128,7 +135,12 @@ const surveyed = Effect.fnUntraced(
     // node cannot reach any member, even if all members are healthy.
     if (status.unready?.reason === "Removed") return undefined
     const survey = yield* MemberSurvey.survey(client, status)
-    return sentenceOf(status.nodeName, Health.presenceOf(MemberSurvey.answersOf(survey, status)))
+    const answers = MemberSurvey.answersOf(survey, status)
+    return sentenceOf(
+      status.nodeName,
+      Health.presenceOf(answers),
+      Health.rescueOf(answers.statuses)
+    )
   },
   Progress.during("asking which members answer"),
   RunningClock.timeout(surveyMillisMax),

@@ -5,6 +5,7 @@
 import * as Command from "effect/cli/Command"
 import * as Flag from "effect/cli/Flag"
 import * as Effect from "effect/Effect"
+import * as RescueAdvice from "../../domain/RescueAdvice.ts"
 import * as ShellCommand from "../../domain/ShellCommand.ts"
 import { AnswerTellsFailure, jsonOf } from "./Failure.ts"
 import * as Flags from "./Flags.ts"
@@ -16,6 +17,9 @@ import * as SkipDamaged from "./SkipDamaged.ts"
 import * as Snapshot from "./Snapshot.ts"
 import * as ConfigFile from "./serve/ConfigFile.ts"
 import * as Warnings from "./Warnings.ts"
+
+const summary =
+  "Create a new cluster from a surviving member, on one node only, after the majority is lost"
 
 export const command = Command.make(
   "recover",
@@ -93,7 +97,6 @@ export const command = Command.make(
     if (incomplete !== undefined) return yield* new AnswerTellsFailure({ cause: incomplete })
   })
 ).pipe(
-  Command.withDescription(
-    "Create a new cluster from a surviving member, on one node only, after the majority is lost"
-  )
+  Command.withDescription(`${summary}. Check first: ${RescueAdvice.withoutKek}`),
+  Command.withShortDescription(summary)
 )

@@ -46,6 +46,7 @@ const watchKek = Effect.gen(function* () {
     if (verdict === undefined) return
     const { mismatch, problem } = verdict
     setProblem(problem)
+    telemetry.counters.kekProblem = problem
     const isEnding = mismatch === undefined && telemetry.counters.restartRisks.has("kek")
     // A start opens `NODE-KEY` too, which gets a new slot later than the data keys.
     if (isEnding && keys[0] && sealing?.isSealedFor(keys[0].wrapped) === false) return

@@ -1,0 +1,8 @@
+/**
+ * The advice that comes before any advice to stop the last running node, as `sealog recover` requires. Without
+ * the KEK, that node's memory holds the only usable data keys. Proof: `test/e2e/LostKek.test.ts`.
+ */
+
+export const steps = "stop nothing, and run `sealog kv export --stale --out FILE`"
+
+export const withoutKek = `if the store is encrypted and its KEK is lost, ${steps}`
