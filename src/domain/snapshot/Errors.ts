@@ -23,7 +23,9 @@ export class SnapshotCorrupted extends ReadableError.WithSchema<SnapshotCorrupte
     /** True if the bytes arrived intact, but hold a row that was damaged before the snapshot was taken. */
     hasDamagedRow: Schema.optionalKey(Schema.Boolean),
     /** If other bytes follow a complete snapshot file: the size of the snapshot. */
-    snapshotBytes: Schema.optionalKey(Schema.Int)
+    snapshotBytes: Schema.optionalKey(Schema.Int),
+    /** If the file is compressed: the program that can unpack it, such as `gzip`. */
+    compressor: Schema.optionalKey(Schema.String)
   }
 ) {
   override get message() {
@@ -33,6 +35,9 @@ export class SnapshotCorrupted extends ReadableError.WithSchema<SnapshotCorrupte
     const problem = `these bytes are not a usable snapshot (${this.reason})`
     if (this.snapshotBytes !== undefined) {
       return `${problem}: other bytes follow its end, such as messages after \`2>&1\`. Rescue it with \`head -c ${this.snapshotBytes} FILE > NEW\``
+    }
+    if (this.compressor !== undefined) {
+      return `${problem}: the file is compressed with ${this.compressor}. Unpack it with \`${this.compressor} -dc < FILE > NEW\``
     }
     const rescue =
       this.reason === "notASnapshot"

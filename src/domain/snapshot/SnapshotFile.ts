@@ -120,6 +120,14 @@ const versionOf = (level: number): number => (level < Level.sealedNodeKeys ? fir
 const isKnown = (version: number): boolean =>
   version === firstVersion || (version >= Level.sealedNodeKeys && version <= Level.newest)
 
+/** The first bytes of a compressed file, by its program. */
+const compressors = { gzip: "\x1f\x8b", zstd: "\x28\xb5\x2f\xfd", xz: "\xfd7zXZ", bzip2: "BZh" }
+
+function notASnapshot(begin: string): SnapshotCorrupted {
+  const compressor = Object.entries(compressors).find(([, mark]) => begin.startsWith(mark))?.[0]
+  return new SnapshotCorrupted({ reason: "notASnapshot", ...(compressor && { compressor }) })
+}
+
 function encodeHead(head: Head): Buffer {
   const slots = slotsOf(head)
   const length = slots.reduce((sum, { content }) => sum + 3 + content.length, 41)
@@ -206,7 +214,7 @@ export class SnapshotFileReader {
     const { waiting } = this
     const prefix = waiting.peek(Math.min(waiting.length, beginBytes))
     const begin = prefix.subarray(0, magic.length).toString("latin1")
-    if (!magic.startsWith(begin)) return corrupted("notASnapshot")
+    if (!magic.startsWith(begin)) return Result.fail(notASnapshot(begin))
     if (prefix.length < beginBytes) return Result.succeed(undefined)
     const version = prefix[magic.length]!
     if (!isKnown(version)) return Result.fail(new SnapshotVersionUnknown({ version: version }))

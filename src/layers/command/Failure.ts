@@ -45,9 +45,12 @@ const exitCodeRefused = 1
 const exitCodeTemporary = 75
 
 /** More than one KEK flag was passed. A KEK must come from exactly one source. */
-export class TwoKekSources extends Data.TaggedError("TwoKekSources") {
+export class TwoKekSources extends Data.TaggedError("TwoKekSources")<{
+  /** Names each flag or variable, and where it is set. It never holds a value. */
+  readonly settings: ReadonlyArray<string>
+}> {
   override get message() {
-    return "more than one of --kek-file, --kek-env, --kek-command and --kek-pkcs11 was given; pass only one of them"
+    return `more than one source of the KEK was given: ${this.settings.join(", and ")}; keep only one of them`
   }
 }
 

@@ -1,9 +1,11 @@
 /** Loads the KEK for a command. All commands, including `serve`, share the same `--kek-…` flags. */
+import * as Context from "effect/Context"
 import * as Flag from "effect/cli/Flag"
 import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
 import type * as Layer from "effect/Layer"
 import * as Option from "effect/Option"
+import * as Record from "effect/Record"
 import type { KeyEncryptionKey } from "../../domain/encryption/DataKey.ts"
 import type { KekUnavailable } from "../../domain/encryption/Errors.ts"
 import type { Pkcs11Key } from "../../domain/encryption/Pkcs11Uri.ts"
@@ -55,20 +57,48 @@ const sources = (
 
 export const isGiven = (flags: KekFlags): boolean => sources(flags, {}).length > 0
 
+const flagNames: Readonly<Record<keyof KekFlags, string>> = {
+  kekFile: "kek-file",
+  kekVariable: "kek-env",
+  kekCommand: "kek-command",
+  kekPkcs11: "kek-pkcs11"
+}
+
+/** The path of the `--config` file, for each variable that has its value from there. */
+export const VariableFiles: Context.Reference<ReadonlyMap<string, string>> = Context.Reference(
+  "sealog/VariableFiles",
+  { defaultValue: (): ReadonlyMap<string, string> => new Map() }
+)
+
 /** The KEK flags on the command line itself. A variable or a `--config` file is meant for every command. */
 export const typedFlags: Effect.Effect<ReadonlyArray<string>> = Effect.map(
   Arguments.typed,
   (line) =>
-    ["kek-file", "kek-env", "kek-command", "kek-pkcs11"]
+    Object.values(flagNames)
       .filter((name) => Arguments.valueOf(name, line) !== undefined)
       .map((name) => `--${name}`)
 )
+
+const refuseConflict = Effect.fnUntraced(function* (
+  flags: KekFlags
+): Effect.fn.Return<never, TwoKekSources> {
+  const typed = yield* typedFlags
+  const files = yield* VariableFiles
+  const settings = Record.toEntries(flagNames)
+    .filter(([field]) => flags[field] !== undefined)
+    .map(([, name]) => {
+      if (typed.includes(`--${name}`)) return `--${name} on the command line`
+      const variable = Flags.variableOf(name)
+      return `${variable} in ${files.get(variable) ?? "the environment"}`
+    })
+  return yield* new TwoKekSources({ settings })
+})
 
 /** Returns the KEK provider that the flags select. If no KEK flag was passed, the provider has no KEK. */
 export const layerOf = (flags: KekFlags): Effect.Effect<Layer.Layer<KekProvider>, TwoKekSources> =>
   Effect.flatMap(CommandProcess, ({ env }) => {
     const [first = KekProviderNone.layer, second] = sources(flags, env)
-    return second === undefined ? Effect.succeed(first) : Effect.fail(new TwoKekSources())
+    return second === undefined ? Effect.succeed(first) : refuseConflict(flags)
   })
 
 /** Loads the KEK. Fails if no KEK flag was passed. */

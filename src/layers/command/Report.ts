@@ -12,7 +12,6 @@ import { DataDirectoryFailure } from "../../domain/state/Errors.ts"
 import { version } from "../../domain/Version.ts"
 import * as NewFile from "../operations/NewFile.ts"
 import * as SystemReason from "../operations/SystemReason.ts"
-import * as PathAccess from "../runtime/PathAccess.ts"
 import * as FaultReportLive from "../telemetry/FaultReportLive.ts"
 import * as Client from "./Client.ts"
 import * as Failure from "./Failure.ts"
@@ -65,7 +64,7 @@ export const command = Command.make(
     const node = yield* Effect.catch(queryNode(options), (failure) =>
       Effect.succeed({ unanswered: Failure.jsonOf(failure) })
     )
-    const files = yield* Option.match(Option.filter(directory, PathAccess.mayExist), {
+    const files = yield* Option.match(directory, {
       onNone: () => Effect.succeed({}),
       onSome: listFiles
     })

@@ -32,6 +32,9 @@ export const cures = {
   tooOpen: "other users can read or change it; set its mode to 0600"
 } as const
 
+/** The `detail` for a pipe, a device or a directory. */
+export const notAFile = "not a regular file"
+
 interface Options {
   /** Set this for a file that is not secret. The file's permissions are then not checked. */
   readonly isPublic?: boolean
@@ -75,7 +78,7 @@ async function contentOf<A, Reason>(
     const content = Buffer.allocUnsafeSlow(bytesMax + 1)
     try {
       const stat = await file.stat()
-      if (!stat.isFile()) return Result.fail({ reason: "unreadable", detail: "not a regular file" })
+      if (!stat.isFile()) return Result.fail({ reason: "unreadable", detail: notAFile })
       const { mode } = stat
       const problem = isPublic ? undefined : problemOfMode(mode)
       if (problem !== undefined) return Result.fail(problem)

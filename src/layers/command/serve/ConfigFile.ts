@@ -108,32 +108,42 @@ const emptyFlag: Finding = {
  * Copies the variables from the `--config` file into the environment. The parser then uses them as defaults
  * for the flags. A variable that is already set keeps its value.
  */
-export const applied: Effect.Effect<ReadonlyArray<Finding>, ConfigFileInvalid> = Effect.gen(
-  function* () {
-    const { env } = yield* CommandProcess
-    const emptyKeks = ConfigLines.kekVariables
-      .filter((name) => env[name] === "")
-      .map(
-        (name): Finding => ({
-          path: "the environment",
-          kind: "noKek",
-          reason: ConfigLines.emptyKekOf(name)
-        })
-      )
-    if (Arguments.valueOf("config", yield* Arguments.typed) === "") return [emptyFlag, ...emptyKeks]
-    const path = yield* configPath
-    if (path === undefined) return emptyKeks
-    const { findings, values } = yield* read(path)
-    for (const [name, value] of values) env[name] ??= value
-    return [...findings.map((finding) => ({ ...finding, path })), ...emptyKeks]
+export const applied: Effect.Effect<Applied, ConfigFileInvalid> = Effect.gen(function* () {
+  const { env } = yield* CommandProcess
+  const files = new Map<string, string>()
+  const emptyKeks = ConfigLines.kekVariables
+    .filter((name) => env[name] === "")
+    .map(
+      (name): Finding => ({
+        path: "the environment",
+        kind: "noKek",
+        reason: ConfigLines.emptyKekOf(name)
+      })
+    )
+  if (Arguments.valueOf("config", yield* Arguments.typed) === "")
+    return { files, findings: [emptyFlag, ...emptyKeks] }
+  const path = yield* configPath
+  if (path === undefined) return { files, findings: emptyKeks }
+  const { findings, values } = yield* read(path)
+  for (const [name, value] of values) {
+    if (env[name] !== undefined) continue
+    env[name] = value
+    files.set(name, PathText.of(path))
   }
-)
+  return { files, findings: [...findings.map((finding) => ({ ...finding, path })), ...emptyKeks] }
+})
 
 export interface Finding extends ConfigLines.Finding {
   readonly path: string
 }
 
-/** The result of {@link applied}. */
+interface Applied {
+  /** The value for `KekSource.VariableFiles`. */
+  readonly files: ReadonlyMap<string, string>
+  readonly findings: ReadonlyArray<Finding>
+}
+
+/** The findings of {@link applied}. */
 export const Findings: Context.Reference<ReadonlyArray<Finding>> = Context.Reference(
   "sealog/ConfigFindings",
   { defaultValue: (): ReadonlyArray<Finding> => [] }
