@@ -13,4 +13,4 @@ export const steps =
   "stop it, empty its data directory, start it with --join, then add it as a new member with `member add`"
 
 /** The steps for a node that is still a member. */
-export const stepsOfMember = `remove it with \`member remove\`, ${steps}`
+export const stepsOfMember = `remove it with \`member remove\`, and only if that succeeds, ${steps}`

@@ -19,6 +19,7 @@ describe("a member that was removed", () => {
       assert.strictEqual((yield* sealog("kv", "get", "k", "--endpoint", at)).stdout, "v\n")
       const removed = yield* sealog("member", "remove", gone, "--endpoint", others)
       assert.strictEqual(removed.code, 0, removed.stderr)
+      assert.match(removed.stdout, /delete its data directory once `sealog status --check` passes/)
 
       for (const request of [
         ["put", "k", "w"],

@@ -10,7 +10,7 @@ const sentences = {
   otherGroup: "it belongs to another Raft group; check the address, or the data directory",
   notThatMember:
     "it is not the member that was expected at this address; check the addresses of the members",
-  notAMember: `it is not a member, or was removed. If you no longer need the node, stop it. To add it again: ${ReplaceMemberAdvice.steps}`,
+  notAMember: `it is not a member, or was removed. If you no longer need the node, stop it. To add it again, check that the cluster accepts writes without it, then ${ReplaceMemberAdvice.steps}`,
   otherName:
     "it uses the member id of a node with a different name, so its data directory must be a copy. Stop the refused node. To add it to the cluster, start it on an empty data directory",
   otherIncarnation: `its data directory has been replaced since the member joined. Replace the member: ${ReplaceMemberAdvice.stepsOfMember}`,

@@ -30,7 +30,7 @@ export const command = Command.make(
     const log = DatabaseFlags.logOf(options)
     yield* Output.answer({
       json: { log, wasAlready },
-      text: `the log ${wasAlready ? "was already" : "is now"} in the database, under the name ${log}\nstart \`sealog serve\` with the same database flags, and then delete ${options.directory}`
+      text: `the log ${wasAlready ? "was already" : "is now"} in the database, under the name ${log}\nstart \`sealog serve\` with the same database flags; keep ${options.directory} until the service reads your keys, and \`sealog snapshot verify\` accepts a new backup`
     })
   })
 ).pipe(

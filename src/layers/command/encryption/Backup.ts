@@ -23,7 +23,7 @@ export const ensure = Effect.fnUntraced(function* (client: RpcClientSocket.Clien
   const refuse = (reason: string) =>
     new SnapshotNotWritten({
       to: path,
-      cause: new Error(`${reason}; remove it, or choose another path`)
+      cause: new Error(`${reason}; move it aside, or choose another path`)
     })
   if (file !== undefined && phase === 0)
     return yield* refuse("it exists, and encryption has not begun")

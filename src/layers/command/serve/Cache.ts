@@ -59,7 +59,7 @@ export const open: (directory: string) => Effect.Effect<Found, Error, Scope.Scop
       read(path),
       ({ message }) =>
         new DatabaseRefused({
-          message: `cannot read the cache ${path}: ${message}. Unless the database has lost writes, you can delete this folder`
+          message: `cannot read the cache ${path}: ${message}. Move it aside, and start again. Once you have checked that the service has your latest writes, you can delete this folder`
         })
     )
   })
