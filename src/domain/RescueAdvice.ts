@@ -1,5 +1,5 @@
 /**
- * The advice that comes before any advice to stop the last running node, as `sealog recover` requires. Without
+ * This advice precedes any advice to stop the last running node, as `sealog recover` requires. Without
  * the KEK, that node's memory holds the only usable data keys. Proof: `test/e2e/LostKek.test.ts`.
  */
 

@@ -5,6 +5,7 @@ import * as Effect from "effect/Effect"
 import { until } from "../../scripts/processes/Cluster.ts"
 import * as Quiet from "../../scripts/processes/Quiet.ts"
 import * as Expiry from "../../src/domain/expiry/Expiry.ts"
+import { start } from "../support/CommandInProcess.ts"
 import * as ProcessCluster from "../support/ProcessCluster.ts"
 import { assertRefused, json, sealog, stop, succeed } from "../support/ProcessSealog.ts"
 
@@ -28,10 +29,11 @@ it.live(
       const { all, at, fileOf, kek, kekFile, nodes } = yield* loseKek
       const ttlMillis = 4_000
       yield* succeed("kv", "put", "later", "x", "--ttl", "1h", ...at)
-      yield* succeed("kv", "put", "token", "x", "--ttl", `${ttlMillis / 1_000}`, ...at)
       const later = json(yield* sealog("kv", "get", "later", "--json", ...at)) as {
         expiresAt: number
       }
+      yield* succeed("kv", "put", "token", "x", "--ttl", `${ttlMillis / 1_000}`, ...at)
+      yield* get(all[0]!, "token")
       for (const node of nodes.slice(1)) node.kill("SIGKILL")
       yield* Effect.sleep(ttlMillis + Expiry.graceMillis)
       yield* nodes[0]!.said(/event=KekFileUnreadable/)
@@ -77,7 +79,17 @@ it.live("with the KEK and one member lost, a new KEK and `member replace` repair
     const third = all[2]!
     yield* stop(nodes[2]!, "SIGTERM")
     yield* succeed("kek", "generate", "--out", fileOf("kek"))
-    yield* succeed("encryption", "slot", "add", "new", "--kek-file", fileOf("kek"), ...at)
+    const adding = yield* start([
+      "encryption",
+      "slot",
+      "add",
+      "new",
+      "--kek-file",
+      fileOf("kek"),
+      ...at
+    ])
+    // The slot exists once the command waits for n3, which it does for 30 s.
+    expect(yield* adding.errorLines(1)).toEqual([expect.stringContaining("n3")])
     Fs.copyFileSync(fileOf("kek"), kekFile)
     assertRefused(yield* (yield* ProcessCluster.startAt(third, kek)).end, /KekMismatch/)
 
@@ -87,6 +99,7 @@ it.live("with the KEK and one member lost, a new KEK and `member replace` repair
         ended.code === 0 ? (json(ended) as { readonly join: string }) : undefined
       )
     )
+    expect((yield* adding.end).code).toBe(0)
     const flags = [...kek, "--join", join, "--peer-listen", third.peer]
     const newcomer = yield* serveAt({ ...third, directory: fileOf("n3") }, flags)
     yield* Quiet.wait([nodes[0]!, nodes[1]!, newcomer])

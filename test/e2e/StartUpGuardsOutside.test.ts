@@ -71,7 +71,7 @@ describe("sealog serve, when it loads its KEK (SPEC §4),", () => {
       }
       const both = ["--kek-env", "TEST_KEK", "--kek-file", kekFile]
       const ended = yield* started(directory, both, inVariable(bytes.toString("base64")))
-      assertRefused(ended, /more than one of --kek-file, --kek-env/)
+      assertRefused(ended, /--kek-file on the command line, and --kek-env on the command line/)
 
       // The same KEK decrypts the data, whether it comes from the environment or from a file.
       const launch = inVariable(bytes.toString("base64"))

@@ -1,4 +1,4 @@
-/** What `sealog snapshot …` says of a file that it cannot use, and of a copy that may not replace its original. */
+/** What `sealog snapshot …` says of a file that it cannot use, and of a rewrapped copy. */
 import { readFileSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
 import { assert, describe, expect, it } from "@effect/vitest"
@@ -98,7 +98,10 @@ describe("`snapshot rewrap` of an encrypted snapshot file", () => {
     const writeKek = (name: string, byte: number) =>
       writeFileSync(at(name), Buffer.alloc(32, byte), { mode: 0o600 })
     for (const name of ["kek", "live"]) writeKek(name, kekByte)
-    const { address } = yield* servedNodeAt({ kek: KekProviderFile.layer({ path: at("live") }) })
+    const { address } = yield* servedNodeAt({
+      kek: KekProviderFile.layer({ path: at("live") }),
+      seed: kekByte
+    })
     const ask = (...line: ReadonlyArray<string>) => Process.succeed(...line, "--endpoint", address)
     yield* ask("upgrade", "finish")
     yield* ask("encryption", "enable-storage-envelope")

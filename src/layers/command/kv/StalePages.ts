@@ -10,12 +10,16 @@ import type { PayloadOf } from "../../../domain/api/Operations.ts"
 import * as Span from "../../../domain/kv/Span.ts"
 import type { RangePage } from "../../../services/requests/KvStore.ts"
 import type * as KvExport from "../../operations/KvExport.ts"
+import * as RunningClock from "../../runtime/RunningClock.ts"
 import * as ReadPayloads from "../../wire/ReadPayloads.ts"
 
 export interface Reads {
   readonly range: KvExport.Source["range"]
   readonly call: (tag: "KvRange", payload: PayloadOf<"KvRange">) => Effect.Effect<RangePage, Error>
 }
+
+/** A client with several addresses would look for a leader much longer, and the page has already waited. */
+const leaderMillisMax = 5_000
 
 const warning =
   "no leader could delete the expired keys, so the export holds them with their deadlines; an import leaves them absent"
@@ -31,7 +35,10 @@ export function make({ call, range }: Reads): Pick<KvExport.Source, "range" | "w
           FailureMeaning.isOfExpiry,
           Effect.fnUntraced(function* (refusal) {
             // A learner's status still names a dead leader, so only a linearizable read can tell.
-            acceptsOverdue = yield* Effect.isFailure(range({ span: Span.empty, limit: 1 }))
+            acceptsOverdue = yield* range({ span: Span.empty, limit: 1 }).pipe(
+              RunningClock.timeout(leaderMillisMax),
+              Effect.isFailure
+            )
             return yield* acceptsOverdue ? read(options) : Effect.fail(refusal)
           })
         )
