@@ -110,7 +110,7 @@ it.live(
       ])
         expect((yield* Effect.promise(() => fetch(`http://${metrics}/${path}`))).ok).toBe(isGood)
       expect((yield* run(place, "kv", "get", "key-a", "--stale")).stdout).toContain("value")
-      expect(yield* adviceAt(place)).toContain("sealog recover")
+      expect(yield* adviceAt(place)).toMatch(/stop nothing.*kv export --stale.*sealog recover/)
       yield* recover(again)
       yield* expectClean(place, ["key-a", "key-c"])
     })

@@ -26,7 +26,8 @@ describe("sealog log move", () => {
     Process.assertRefused(yield* own.end, /has a log of its own/)
     Process.assertRefused(yield* Process.sealog(...moveOf(service, "typo")), /does not contain/)
     Process.assertRefused(yield* Process.sealog(...moveOf(service, "n1", ...otherKek)), /decrypt/)
-    yield* Process.succeed(...moveOf(service, "n1", ...kek))
+    const moved = yield* Process.succeed(...moveOf(service, "n1", ...kek))
+    expect(moved).toMatch(/keep \S+ until the service reads your keys/)
     yield* holder(0, kek)
     expect(yield* succeed("kv", "get", "canary")).toBe("canary\n")
 
