@@ -6,7 +6,9 @@
  * node that cannot register must not lead.
  * Proof: `test/layers/engine/RaftEngine.test.ts`, `RenouncedCandidacy.test.ts`.
  */
+
 import * as Schema from "effect/Schema"
+import * as RescueAdvice from "../RescueAdvice.ts"
 
 /**
  * Why a node cannot register, and therefore must not lead:
@@ -34,7 +36,7 @@ export function remedyOf(
   // Only a leader can rotate the key, so a rotation needs another voter.
   const hasOtherVoter = members.some((other) => other.role === "voter" && other.id !== memberId)
   return reason === "LocalEpochExhausted" && !hasOtherVoter
-    ? "stop the node, and create a new cluster from its directory with `sealog recover`"
+    ? `${RescueAdvice.withoutKek}. Otherwise stop the node, and create a new cluster from its directory with \`sealog recover\``
     : remedies[reason]
 }
 

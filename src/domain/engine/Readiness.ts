@@ -50,7 +50,7 @@ export function unready(standing: Standing): Unready | undefined {
   }
   if (isRemoved) {
     const detail =
-      "the node was removed from the cluster; stop it, and delete its data directory before it joins again"
+      "the node was removed from the cluster; stop it once `sealog status --check` passes at a member, and delete its data directory before it joins again"
     return { reason: "Removed", detail }
   }
   // Earlier releases cannot decode a new reason. This one is true too: the node follows no leader.

@@ -92,7 +92,7 @@ export class DirectoryOfAnotherNode extends ReadableError.WithSchema<DirectoryOf
   { expected: Schema.String, found: Schema.String }
 ) {
   override get message() {
-    return `the data directory belongs to node ${this.found}, not to ${this.expected}; start the node with the name ${this.found}, or choose another directory (you can delete the directory of ${this.found} if that node never served requests)`
+    return `the data directory belongs to node ${this.found}, not to ${this.expected}; start the node with the name ${this.found}, or choose another directory`
   }
 }
 
