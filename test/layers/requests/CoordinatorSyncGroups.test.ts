@@ -44,7 +44,7 @@ const putApart = Effect.fnUntraced(function* (count: number) {
     session: undefined
   }))
   const { proposeAll } = yield* Coordinator
-  const outcomes = yield* proposeAll(writes, undefined, () => Limits.batchAnswerBytesMax)
+  const outcomes = yield* proposeAll(writes, () => ({ answerBytesMax: Limits.batchAnswerBytesMax }))
   return outcomes.map((outcome) => (outcome instanceof Uint8Array ? "applied" : outcome._tag))
 })
 
