@@ -13,6 +13,7 @@ export function invariant(condition: boolean, message: string): asserts conditio
 /** The name of an error survives an RPC, unlike its class. */
 const bugNames: ReadonlyArray<unknown> = ["InvariantViolated", "RangeError", "TypeError"]
 
-/** Whether the error comes from wrong code, and not from a disk or a network. */
+/** Whether the error comes from wrong code, and not from a disk, a network or a lack of memory. */
 export const isBug = (error: unknown): boolean =>
-  bugNames.includes((error as Partial<Error> | undefined)?.name)
+  bugNames.includes((error as Partial<Error> | undefined)?.name) &&
+  !String(error).includes("allocation failed")

@@ -103,6 +103,7 @@ it.each([
 
 it.each([
   [new RangeError("offset is out of bounds"), true],
+  [new RangeError("Array buffer allocation failed"), false],
   [new TypeError("node is undefined"), true],
   [new InvariantViolated("only an existing name is removed"), true],
   [Object.assign(new Error("Input/output error"), { code: 5 }), false],
