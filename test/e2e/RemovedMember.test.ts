@@ -19,7 +19,10 @@ describe("a member that was removed", () => {
       assert.strictEqual((yield* sealog("kv", "get", "k", "--endpoint", at)).stdout, "v\n")
       const removed = yield* sealog("member", "remove", gone, "--endpoint", others)
       assert.strictEqual(removed.code, 0, removed.stderr)
-      assert.match(removed.stdout, /delete its data directory once `sealog status --check` passes/)
+      assert.match(
+        removed.stdout,
+        /delete its data directory only once `sealog status --check` passes/
+      )
 
       for (const request of [
         ["put", "k", "w"],

@@ -168,7 +168,7 @@ const promote = Command.make(
 ).pipe(Command.withDescription("Make a learner a voter, once it has caught up"))
 
 const textOfRemoved = (nodeName: NodeName, { id }: { readonly id: number }): string =>
-  `${nodeName} (member ${id}) is removed; stop it and delete its data directory once \`sealog status --check\` passes at another member`
+  `${nodeName} (member ${id}) is removed; stop it, but delete its data directory only once \`sealog status --check\` passes at another member`
 
 const removeCompromised = Effect.fnUntraced(function* (
   client: ProcedureClient.Client,
