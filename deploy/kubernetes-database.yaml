@@ -93,8 +93,7 @@ spec:
             periodSeconds: 5
             timeoutSeconds: 5
           resources:
-            # Many watchers need more, and so does a takeover of over 600 MiB of data that is overwritten
-            # constantly: see docs/operate/postgresql.md.
+            # Many watchers need more.
             requests: { cpu: 250m, memory: 1Gi }
             limits: { memory: 2Gi }
           securityContext:

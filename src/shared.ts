@@ -44,6 +44,7 @@ export type { StartFailure as InferredStartFailure } from "./layers/node/SharedN
 export type {
   Head as InferredLogHead,
   Lead as InferredLogLead,
+  Outline as InferredLogOutline,
   Page as InferredLogPage,
   Snapshot as InferredLogSnapshot
 } from "./services/database-log/SharedLog.ts"

@@ -46,6 +46,25 @@ export const plainly: Cases = {
       assert.deepStrictEqual(bytes(entries), bytes(written))
     }),
 
+  "outlines its entries in pages, and refuses a position that it does not have": (database) =>
+    Effect.gen(function* () {
+      const one = yield* begin(database, "one")
+      const outline = one.log.outline!
+      const texts = Array.from({ length: 1_002 }, (_, nth) =>
+        "x".repeat(nth === 5 ? 300_000 : nth % 7)
+      )
+      yield* one.append(...texts)
+      const pages = yield* Effect.forEach([start, at(1, 1_000), one.last], (after) =>
+        outline(after)
+      )
+      assert.deepStrictEqual(
+        pages.flatMap(({ entries }) => entries),
+        texts.map(({ length }, nth) => ({ ...at(1, nth + 1), bytes: length }))
+      )
+      for (const { head } of pages) assert.deepStrictEqual(head, yield* one.log.head)
+      assert.strictEqual((yield* Effect.flip(outline(at(2, 7))))._tag, "SharedLogRolledBack")
+    }),
+
   "returns pages of a bounded size, with at least one entry": (database) =>
     Effect.gen(function* () {
       const one = yield* begin(database, "one")

@@ -9,7 +9,7 @@ import * as Exit from "effect/Exit"
 import * as Fiber from "effect/Fiber"
 import * as Layer from "effect/Layer"
 import * as Scope from "effect/Scope"
-import { SharedLead } from "../../services/database-log/SharedLead.ts"
+import { type ReadFailure, SharedLead } from "../../services/database-log/SharedLead.ts"
 import { RaftEngine } from "../../services/engine/RaftEngine.ts"
 import * as RaftEngineLive from "../engine/RaftEngineLive.ts"
 
@@ -26,19 +26,19 @@ export const layer = Layer.effect(
 
 /**
  * Makes a node shut down quickly even if the database does not answer. This also applies if the node is
- * interrupted during startup.
+ * interrupted during startup, or if its replay cannot load a page, which fails the layer.
  *
  * A write to the log cannot be interrupted. Without this wrapper, a pending write could delay the shutdown
  * for minutes.
  */
 export const closingPromptly = <A, E, R>(
   node: Layer.Layer<A, E, R>
-): Layer.Layer<A, E, R | SharedLead> =>
+): Layer.Layer<A, E | ReadFailure, R | SharedLead> =>
   Layer.fromBuild(
     Effect.fnUntraced(function* (memoMap, scope) {
-      const { giveUp } = yield* SharedLead
+      const { giveUp, replayFailed } = yield* SharedLead
       const start = yield* Effect.forkChild(Layer.buildWithMemoMap(node, memoMap, scope))
-      return yield* Effect.onExit(Fiber.join(start), (exit) =>
+      return yield* Effect.onExit(Effect.raceFirst(Fiber.join(start), replayFailed), (exit) =>
         Exit.isSuccess(exit)
           ? Scope.addFinalizer(scope, giveUp)
           : Effect.andThen(giveUp, Fiber.interrupt(start))

@@ -3,11 +3,12 @@
  * the database first and then to the cache (SPEC §25).
  *
  * This class takes the place of LMDB under `LogEnvironment`, so it stores the same records as a log on disk.
- * Every cached entry is also in the database. A process reads the whole log before it writes.
- * Proof: `test/layers/node/SharedNode.test.ts`.
+ * Every cached entry is also in the database. The replay loads the stored entries a page at a time.
+ * Proof: `test/layers/node/SharedNode.test.ts`, `test/layers/database-log/Opening.test.ts`.
  */
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
+import * as Latch from "effect/Latch"
 import * as Result from "effect/Result"
 import * as Semaphore from "effect/Semaphore"
 import * as Stream from "effect/Stream"
@@ -17,7 +18,7 @@ import {
   SharedLogMoving,
   type SharedLogRolledBack,
   type SharedLogTrimmed,
-  SharedLogUnavailable
+  type SharedLogUnavailable
 } from "../../domain/database-log/Errors.ts"
 import { nextTerm, nextTermBytes } from "../../domain/database-log/NextTerm.ts"
 import type { GroupId, LogIndex, StateGeneration, Term } from "../../domain/Ids.ts"
@@ -29,13 +30,11 @@ import * as HardStateRecord from "../../domain/log/HardStateRecord.ts"
 import * as SnapshotPointerRecord from "../../domain/log/SnapshotPointerRecord.ts"
 import * as Entry from "../../domain/raft/Entry.ts"
 import * as Position from "../../domain/raft/Position.ts"
-import type { Inspection } from "../../services/database-log/SharedLead.ts"
+import type { Inspection, ReadFailure } from "../../services/database-log/SharedLead.ts"
 import {
-  type Head,
   idleMillis,
   type Lead,
   moving,
-  type Page,
   SharedLog,
   type Snapshot
 } from "../../services/database-log/SharedLog.ts"
@@ -45,6 +44,7 @@ import type { LogChanges, LogTables, RecordName } from "../storage/LogEnvironmen
 import * as LogPrefix from "../storage/LogPrefix.ts"
 import { retryWhileUnavailable, untilClosed } from "./CallDeadline.ts"
 import { EntryCache } from "./EntryCache.ts"
+import * as LeaderReads from "./LeaderReads.ts"
 import { isSameLead, isSamePosition, mayBegin, newHead } from "./Rules.ts"
 
 /** The errors of opening a log in a database. */
@@ -58,7 +58,6 @@ export type OpenFailure =
 
 export type Needs = Csprng | SharedLog
 
-const pageBytes = 4 * Limits.mebibyte
 /** A node serves during an audit, and decoding a page holds its thread. */
 const auditPageBytes = Limits.mebibyte
 
@@ -77,63 +76,6 @@ const begin = Effect.fnUntraced(function* (ownTerm: Term) {
   return { own, head: yield* retryWhileUnavailable(shared, shared.lead(own)) }
 })
 
-type ReadFailure = SharedLogFenced | SharedLogRolledBack | SharedLogUnavailable
-type Read = Effect.Effect<Page, ReadFailure | SharedLogTrimmed>
-
-interface Reading {
-  readonly after: Position.Position
-  readonly bytesMax: number
-  /** An entry that the database must have. The default is `after`. */
-  readonly seen?: Position.Position
-}
-
-/** A replica that lags shows an earlier lead, or a loss. So a confirmation decides whether either is true. */
-function readAsLeader(
-  shared: SharedLog["Service"],
-  own: Lead,
-  { after, bytesMax, seen = after }: Reading
-): Read {
-  const doubt = (): Read => {
-    const cause = "a replica has answered instead of the primary"
-    const failure = new SharedLogUnavailable({
-      log: shared.name ?? "(unnamed)",
-      operation: "read",
-      cause
-    })
-    return Effect.andThen(shared.confirm(own, seen), Effect.fail(failure))
-  }
-  const isCurrent = ({ last, lead }: Head) => isSameLead(lead, own) && last.index >= seen.index
-  const read = shared.read({ after, bytesMax }).pipe(
-    Effect.catchTag("SharedLogRolledBack", doubt),
-    Effect.flatMap((page) => (isCurrent(page.head) ? Effect.succeed(page) : doubt()))
-  )
-  return retryWhileUnavailable(shared, read)
-}
-
-/** Returns the last entry of a page that was read from below the log's end. */
-function endOf({ entries }: Page): Position.Position {
-  const newest = entries.at(-1)
-  invariant(newest !== undefined, "the database returns every entry up to the log's last index")
-  return { term: newest.term, index: newest.index }
-}
-
-/** Reads all entries, and encodes them as entry records. */
-const entriesOf = Effect.fnUntraced(function* (
-  groupId: GroupId,
-  own: Lead,
-  { last, trimmed }: Head
-) {
-  const shared = yield* SharedLog
-  const entries = new EntryCache()
-  let after: Position.Position = trimmed
-  while (after.index < last.index) {
-    const page = yield* readAsLeader(shared, own, { after, bytesMax: pageBytes })
-    for (const entry of page.entries) entries.add(entry, EntryRecord.encode(groupId, entry))
-    after = endOf(page)
-  }
-  return entries
-})
-
 interface Options {
   /**
    * Returns true if the log was moved here from this node's directory. `local` is the log's `LocalRecord`.
@@ -150,6 +92,9 @@ interface Options {
 /** The leader's mutable view of the log. A new instance is created each time the log is opened. */
 export class LeaderLog {
   readonly failure = Deferred.makeUnsafe<never, LogWriteFailure>()
+  readonly replayFailure = Deferred.makeUnsafe<never, ReadFailure>()
+  /** Opens once the entries that the opening found are applied. */
+  readonly replayed = Latch.makeUnsafe(false)
   /** The size of the newest snapshot in the database. */
   snapshotBytes = 0
   private readonly shared: SharedLog["Service"]
@@ -164,6 +109,7 @@ export class LeaderLog {
   private readonly closing = Deferred.makeUnsafe<void>()
   /** For each append and confirmation that the database has not answered: how long it has waited. */
   private readonly waits = new Set<() => number>()
+  private readonly openedAt: LogIndex
   private own: Lead
   private commits = 0
   private last: Position.Position
@@ -182,6 +128,7 @@ export class LeaderLog {
     this.shared = opened.shared
     this.own = opened.own
     this.last = opened.last
+    this.openedAt = opened.last.index
     this.entries = opened.entries
     this.records = new Map(opened.records)
   }
@@ -202,14 +149,17 @@ export class LeaderLog {
    * Reads the database's entries in pages, from its own first entry, which can lie below the cache's. Skips
    * only entries that the database has trimmed. A failure does not stop the node.
    */
-  inspect({ through, visit }: Inspection): Effect.Effect<void, ReadFailure> {
+  inspect({
+    through,
+    visit
+  }: Inspection): Effect.Effect<void, Exclude<ReadFailure, SharedLogTrimmed>> {
     return Effect.gen({ self: this }, function* () {
       let after = newHead.trimmed
       while (after.index < through) {
         const reading = { after, bytesMax: auditPageBytes, seen: this.last }
-        after = yield* readAsLeader(this.shared, this.own, reading).pipe(
+        after = yield* LeaderReads.page(this.shared, this.own, reading).pipe(
           Effect.tap(({ entries }) => visit(entries.filter(({ index }) => index <= through))),
-          Effect.map(endOf),
+          Effect.map(LeaderReads.endOf),
           Effect.catchTag("SharedLogTrimmed", ({ trimmed }) =>
             Effect.succeed(trimmed as Position.Position)
           )
@@ -241,9 +191,35 @@ export class LeaderLog {
     this.oneAtATime(this.append("finish the move", [], [], new Map([[moving, new Uint8Array()]])))
   )
 
-  /** Checks that the database still has the entry at position `after`, and has trimmed no later entry. */
-  confirm(after: Position.Position): Read {
-    return readAsLeader(this.shared, this.own, { after, bytesMax: 0 })
+  /**
+   * Checks that the database still has the entry at position `after`, and has trimmed no later entry. The
+   * same read loads the next page, unless the next entry is in memory.
+   */
+  confirm(after: Position.Position): Effect.Effect<void, ReadFailure> {
+    const isLacking = this.lacksEntryAfter(after)
+    const reading = { after, bytesMax: isLacking ? LeaderReads.pageBytes : 0 }
+    return Effect.map(LeaderReads.page(this.shared, this.own, reading), (page) => {
+      if (!isLacking) return
+      const records = LeaderReads.recordsOf(this.options.groupId, page)
+      this.entries.setPage(Position.after(after.index), records)
+    })
+  }
+
+  private lacksEntryAfter({ index }: Position.Position): boolean {
+    const next = Position.after(index)
+    return this.entries.term(next) !== undefined && !this.entries.isLoaded(next)
+  }
+
+  /** A failed read must fail the opening, and not halt the node. So the engine waits here until it is closed. */
+  private load(applied: Position.Position): Effect.Effect<void> {
+    if (this.lacksEntryAfter(applied)) {
+      return Effect.catchCause(
+        this.confirm({ term: applied.term, index: applied.index }),
+        (cause) => Effect.andThen(Deferred.failCause(this.replayFailure, cause), Effect.never)
+      )
+    }
+    if (applied.index >= this.openedAt) this.replayed.openUnsafe()
+    return Effect.void
   }
 
   /** Runs an operation that only the leader may perform. After one failure, all later operations fail too. */
@@ -317,6 +293,10 @@ export class LeaderLog {
     entry: (index) => this.entries.entry(index),
     entryBytes: (index) => this.entries.entryBytes(index),
     term: (index) => this.entries.term(index),
+    paging: {
+      load: (applied) => this.load(applied),
+      isLoaded: (index) => this.entries.isLoaded(index)
+    },
     extent: () => this.entries.extent(),
     record: (name) => {
       const record = this.records.get(name)
@@ -337,6 +317,9 @@ export class LeaderLog {
    * Adjusts a record that another process may have written. If this process took over the log in term T, the
    * hard state is changed to term T - 1, so that Raft's next election is for term T. The snapshot pointer is
    * changed to refer to this machine's state directory (generation).
+   *
+   * Every stored entry is committed. Raft must know that, because it campaigns only once it has seen all
+   * committed entries. So a process appends no entry before the replay has loaded the last page.
    */
   private adaptToOpening(name: RecordName, record: Buffer): Buffer {
     const { generation, groupId } = this.options
@@ -344,7 +327,7 @@ export class LeaderLog {
       const hardState = Result.getOrThrow(HardStateRecord.decode(groupId, record))
       if (hardState.term >= this.own.term) return record
       const term = (this.own.term - 1) as Term
-      return HardStateRecord.encode(groupId, { ...hardState, term, vote: undefined })
+      return HardStateRecord.encode(groupId, { term, vote: undefined, commit: this.last.index })
     }
     if (name !== "snapshotPointer") return record
     const pointer = Result.getOrThrow(SnapshotPointerRecord.decode(groupId, record))
@@ -494,13 +477,15 @@ export const beginAfter = Effect.fnUntraced(function* (
   // Copy in a new term, so that a late copy of `begin` cannot empty the log again.
   const own: Lead = { ...firstLead, term: (firstLead.term + 1) as Term }
   yield* retryWhileUnavailable(shared, shared.lead(own))
-  return new LeaderLog(options, {
+  const log = new LeaderLog(options, {
     shared,
     own,
     last: after,
     entries: new EntryCache(),
     records: new Map()
   })
+  log.replayed.openUnsafe()
+  return log
 })
 
 /**
@@ -521,11 +506,15 @@ function withPointerAt(
   return new Map(records).set("snapshotPointer", moved)
 }
 
-/** Takes over the log and reads all of it. */
-export const open = Effect.fnUntraced(function* (options: Options) {
+/** Takes over the log, for a state that has applied the entries up to and including `applied`. */
+export const open = Effect.fnUntraced(function* (options: Options, applied: LogIndex) {
   const shared = yield* SharedLog
   const { head, own } = yield* begin(Position.noTerm)
-  const entries = yield* entriesOf(options.groupId, own, head)
+  const entries = yield* LeaderReads.survey(shared, own, {
+    groupId: options.groupId,
+    head,
+    applied
+  })
   const stored = yield* retryWhileUnavailable(shared, shared.records)
   const records = withPointerAt(options.groupId, stored, head.trimmed)
   const log = new LeaderLog(options, { shared, own, last: head.last, entries, records })

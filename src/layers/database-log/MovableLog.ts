@@ -103,6 +103,7 @@ export class MovableLog {
         Deferred.await(this.whenMoved),
         ({ lead }): Effect.Effect<never, LogWriteFailure> => lead.failed
       ),
+      replayFailed: Effect.never,
       giveUp: Effect.suspend(() => this.destination?.lead.giveUp ?? Effect.void)
     }))
 

@@ -57,19 +57,29 @@ export function storedOf(row: Row | undefined): Stored {
  * Decodes the page of entries that follow index `after`. Throws if an entry is missing, which happens only in
  * a damaged database.
  */
-export function entriesOf(rows: ReadonlyArray<Row>, after: LogIndex): ReadonlyArray<Entry> {
-  const entries: Array<Entry> = []
+export function entriesOf<A>(
+  rows: ReadonlyArray<Row>,
+  after: LogIndex,
+  fieldsOf: (row: Row) => A
+): ReadonlyArray<A & Position> {
+  const entries: Array<A & Position> = []
   for (const row of rows) {
     // If there are no entries, the query still returns one row, in which the entry columns are NULL.
     if ((row.index ?? undefined) === undefined) break
-    const kind = kinds[Number(row.kind) - 1]
     const position = positionOf(row.entry_term, row.index)
     invariant(position.index === after + entries.length + 1, "a log in a database has no gap")
-    invariant(kind !== undefined, "an entry in a database is of a known kind")
-    entries.push({ ...position, kind, data: bytesOf(row.body) })
+    entries.push({ ...position, ...fieldsOf(row) })
   }
   return entries
 }
+
+export function contentOf(row: Row): Pick<Entry, "data" | "kind"> {
+  const kind = kinds[Number(row.kind) - 1]
+  invariant(kind !== undefined, "an entry in a database is of a known kind")
+  return { kind, data: bytesOf(row.body) }
+}
+
+export const sizeOf = (row: Row): { readonly bytes: number } => ({ bytes: Number(row.bytes) })
 
 export function bytesOf(body: unknown): Uint8Array {
   invariant(body instanceof Uint8Array, "the driver returns a bytea column as a Uint8Array")

@@ -18,7 +18,7 @@ import { invariant } from "../../domain/Invariant.ts"
 import { sharedCommitBytesMax, sharedLogNameMax } from "../../domain/Limits.ts"
 import * as Entry from "../../domain/raft/Entry.ts"
 import * as Position from "../../domain/raft/Position.ts"
-import type { Append, Head, Lead } from "../../services/database-log/SharedLog.ts"
+import type { Append, Head, Lead, Outline, Page } from "../../services/database-log/SharedLog.ts"
 
 /** The head of a log that has never had a leader. */
 export const newHead: Head = {
@@ -32,6 +32,11 @@ export const isSameLead = (left: Lead, right: Lead): boolean =>
 
 export const isSamePosition = (left: Position.Position, right: Position.Position): boolean =>
   left.term === right.term && left.index === right.index
+
+export const outlineOf = ({ entries, head }: Page): Outline => ({
+  head,
+  entries: entries.map(({ data, index, term }) => ({ term, index, bytes: data.length }))
+})
 
 export const isName = (log: string): boolean =>
   log.length > 0 && log.length <= sharedLogNameMax && !log.includes("\0") && log.isWellFormed()

@@ -47,7 +47,9 @@ export const make = Effect.fnUntraced(function* (log: LeaderLog) {
     Effect.forkScoped({ startImmediately: true })
   )
   const watch = Effect.flatMap(log.needsCheck, (isNeeded) => (isNeeded ? confirmed : Effect.void))
-  yield* Effect.forkScoped(Effect.catchDefect(Effect.ignore(Effect.forever(watch)), halt))
+  // Each page of the replay shows the lead. A failed check would halt a node whose opening should fail instead.
+  const watching = Effect.andThen(log.replayed.await, Effect.forever(watch))
+  yield* Effect.forkScoped(Effect.catchDefect(Effect.ignore(watching), halt))
   return SharedLead.of({
     confirmed,
     keep: (snapshot) => Effect.flatMap(snapshot, (value) => log.keep(value)),
@@ -56,6 +58,7 @@ export const make = Effect.fnUntraced(function* (log: LeaderLog) {
     release: (applied) => log.release(applied),
     contents: (inspection) => Contents.read(shared, log.inspect(inspection)),
     failed: Deferred.await(log.failure),
+    replayFailed: Deferred.await(log.replayFailure),
     giveUp: log.giveUp
   })
 })

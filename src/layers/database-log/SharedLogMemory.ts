@@ -91,6 +91,8 @@ function make({ database, log }: Options): Log {
         return Effect.asVoid(commit("append", (stored) => applyAppend(log, stored, append, last)))
       }),
     read,
+    outline: (after) =>
+      Effect.map(read({ after, bytesMax: Number.POSITIVE_INFINITY }), Rules.outlineOf),
     follow: (after) => Stream.suspend(() => followFrom(database, read)(after)),
     saveSnapshot: (lead, { at, bytes }) =>
       Effect.gen(function* () {

@@ -17,7 +17,7 @@ import type { GroupId } from "../../domain/Ids.ts"
 import { invariant } from "../../domain/Invariant.ts"
 import * as LocalRecord from "../../domain/log/LocalRecord.ts"
 import * as Note from "../../domain/log/Note.ts"
-import * as Position from "../../domain/raft/Position.ts"
+import type * as Position from "../../domain/raft/Position.ts"
 import { SettingRefused } from "../../domain/SettingRefused.ts"
 import { movedFormat } from "../../domain/state/Errors.ts"
 import { CacheWatch } from "../../services/database-log/CacheWatch.ts"
@@ -34,6 +34,7 @@ import * as LogEnvironment from "../storage/LogEnvironment.ts"
 import { retryWhileUnavailable } from "./CallDeadline.ts"
 import * as LeaderLog from "./LeaderLog.ts"
 import * as MovedDirectory from "./MovedDirectory.ts"
+import { newHead } from "./Rules.ts"
 import * as SharedLeadLive from "./SharedLeadLive.ts"
 import * as SharedSnapshot from "./Snapshot.ts"
 
@@ -47,6 +48,8 @@ const inspect = Effect.fnUntraced(function* (log: LeaderLog.LeaderLog) {
   stored.firstIndex = log.tables.extent()?.first ?? log.lastIndex + 1
   const snapshot = yield* retryWhileUnavailable(shared, shared.snapshot)
   if (snapshot === undefined) return undefined
+  // Only a newer leader can have saved such a snapshot, so this read fails.
+  if (snapshot.at.index > log.lastIndex) yield* log.confirm(snapshot.at)
   log.snapshotBytes = snapshot.size ?? 0
   const isSealed = yield* retryWhileUnavailable(shared, SharedSnapshot.isFile(snapshot.bytes))
   stored.hasSealedSnapshot = isSealed
@@ -101,15 +104,13 @@ const rebuildState = Effect.fnUntraced(function* <E>(
  * Checks that the last locally applied entry is still in the database. If the log has been trimmed past that
  * entry, restores the state from the snapshot.
  */
-const reconcileState = Effect.fnUntraced(function* (groupId: GroupId, log: LeaderLog.LeaderLog) {
+const reconcileState = Effect.fnUntraced(function* (
+  groupId: GroupId,
+  log: LeaderLog.LeaderLog,
+  applied: Position.Position
+) {
   const snapshot = yield* inspect(log)
-  const { durable } = yield* StateStore
-  const applied = yield* Effect.fromResult(ReplicatedState.appliedOf(durable, groupId))
-  const after = {
-    term: applied?.term ?? Position.noTerm,
-    index: applied?.index ?? Position.noIndex
-  }
-  yield* Effect.catchTag(log.confirm(after), "SharedLogTrimmed", () =>
+  yield* Effect.catchTag(log.confirm(applied), "SharedLogTrimmed", () =>
     stageSnapshot(groupId, log, snapshot, { isLastCopy: true }).pipe(
       Effect.flatMap(SnapshotInstall.install),
       Effect.scoped
@@ -150,8 +151,11 @@ const open = Effect.fnUntraced(function* (groupId: GroupId) {
   watch(yield* StateStore)
   const generation = () => local.snapshotPointer().generation
   const isOfDirectory = yield* makeIsOfDirectory(groupId, local)
-  const log = yield* LeaderLog.open({ groupId, generation, isOfDirectory })
-  yield* reconcileState(groupId, log)
+  const { durable } = yield* StateStore
+  const { index, term } =
+    (yield* Effect.fromResult(ReplicatedState.appliedOf(durable, groupId))) ?? newHead.last
+  const log = yield* LeaderLog.open({ groupId, generation, isOfDirectory }, index)
+  yield* reconcileState(groupId, log, { term, index })
   const lead = yield* SharedLeadLive.make(log)
   const context = yield* LogEnvironment.make(groupId, log.tables)
   const store = Context.get(context, RaftLogStore)

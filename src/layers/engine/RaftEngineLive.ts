@@ -396,7 +396,7 @@ const makeCore = Effect.gen(function* () {
 const makeDriver = Effect.fnUntraced(function* (raft: Raft) {
   const applier = yield* Applier
   const csprng = yield* Csprng
-  const { reader } = yield* RaftLogStore
+  const { load, reader } = yield* RaftLogStore
   const driver = new Driver({
     raft,
     applier,
@@ -410,7 +410,9 @@ const makeDriver = Effect.fnUntraced(function* (raft: Raft) {
     firstProposalId: csprng.bytes(8).readBigUInt64BE(),
     firstReadId: csprng.bytes(8).readBigUInt64BE()
   })
-  yield* findMarkers(driver, reader, applier.position.index)
+  // The sole voter of a log in a database applies every stored marker before it accepts a proposal.
+  if (load === undefined) yield* findMarkers(driver, reader, applier.position.index)
+  else yield* load(applier.position)
   return { driver, replay: new Replay({ raft, driver, applier }) }
 })
 

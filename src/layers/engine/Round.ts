@@ -121,8 +121,10 @@ export const makeRound = Effect.fnUntraced(function* (machinery: Machinery) {
     driver.persisted(ready)
     send(early.length > 0 ? ready.messages.filter((message) => !isAppend(message)) : ready.messages)
     if (appliedCount() === durable.length) yield* apply(rest)
+    yield* attempt(() => raft.advance(ready, appliedCount()))
+    // From here on, the core may read the next entry, for example to campaign.
+    if (store.load !== undefined) yield* store.load(applier.position)
     yield* attempt(() => {
-      raft.advance(ready, appliedCount())
       driver.writer.judgeCandidacy()
       driver.finished()
       replay.progressed()

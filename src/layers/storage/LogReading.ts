@@ -59,6 +59,7 @@ function lastOf(groupId: GroupId, tables: LogTables, first: LogIndex): LogIndex 
   if (extent.count !== extent.last - extent.first + 1) {
     throw missingEntry(groupId, firstGap(tables, extent.first, extent.last))
   }
+  if (tables.paging !== undefined) return extent.last
   readEntry(groupId, tables, extent.first)
   readEntry(groupId, tables, extent.last)
   return extent.last

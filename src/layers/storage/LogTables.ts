@@ -7,6 +7,7 @@
 import type * as Effect from "effect/Effect"
 import type { LogIndex, Term } from "../../domain/Ids.ts"
 import type * as Note from "../../domain/log/Note.ts"
+import type { Position } from "../../domain/raft/Position.ts"
 
 /**
  * The names of the records that the log stores besides its entries. The record `local` has its own table, and
@@ -48,6 +49,11 @@ export interface LogTables {
   readonly entryBytes: (index: LogIndex) => number
   /** Returns an entry's term without its record. Only a backend that can free records needs this. */
   readonly term?: (index: LogIndex) => Term | undefined
+  /** Present if `entry` can read only loaded entries. `load` is that of `RaftLogStore`. */
+  readonly paging?: {
+    readonly load: (applied: Position) => Effect.Effect<void>
+    readonly isLoaded: (index: LogIndex) => boolean
+  }
   /** Returns the first index, the last index and the entry count, or `undefined` if no entry is stored. */
   readonly extent: () =>
     | {

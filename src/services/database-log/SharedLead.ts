@@ -8,11 +8,24 @@
 import * as Context from "effect/Context"
 import type * as Effect from "effect/Effect"
 import type { BegunMove, Contents } from "../../domain/audit/DatabaseAudit.ts"
+import type {
+  SharedLogFenced,
+  SharedLogRolledBack,
+  SharedLogTrimmed,
+  SharedLogUnavailable
+} from "../../domain/database-log/Errors.ts"
 import type { NodeStopped } from "../../domain/engine/Errors.ts"
 import type { LogIndex } from "../../domain/Ids.ts"
 import type { LogWriteFailure } from "../../domain/log/Errors.ts"
 import type { Entry } from "../../domain/raft/Entry.ts"
 import type { Snapshot } from "./SharedLog.ts"
+
+/** Why a leader cannot read entries. */
+export type ReadFailure =
+  | SharedLogFenced
+  | SharedLogRolledBack
+  | SharedLogTrimmed
+  | SharedLogUnavailable
 
 /** Receives the entries that the database holds up to and including `through`, in order, a page at a time. */
 export interface Inspection {
@@ -49,6 +62,8 @@ export class SharedLead extends Context.Service<
     readonly contents: (inspection: Inspection) => Effect.Effect<Contents | BegunMove | undefined>
     /** Fails when another process takes over or the database loses part of the log. The node then stops. */
     readonly failed: Effect.Effect<never, LogWriteFailure>
+    /** Fails if the replay cannot load a page. The engine then stands still, so the opening must fail. */
+    readonly replayFailed: Effect.Effect<never, ReadFailure>
     /** Stops waiting for an unresponsive database. Run this at shutdown, so that no write delays the exit. */
     readonly giveUp: Effect.Effect<void>
   }

@@ -42,3 +42,26 @@ it("forgets removed entries, whether or not they were released", () => {
   add(cache, 8)
   expect(cache.extent()).toEqual({ first: 8, last: 8, count: 1, bytes: 8 })
 })
+
+it("has the records of one page, and the term of every entry", () => {
+  const cache = new EntryCache()
+  const terms = [1, 1, 1, 4, 9, 9]
+  for (const [nth, term] of terms.entries())
+    cache.outline({ index: at(nth + 1), term: term as Term }, 10)
+  cache.setPage(at(5), [Buffer.of(5), Buffer.of(6)])
+  cache.setPage(at(2), [Buffer.of(2), Buffer.of(3)])
+  cache.remove(at(3))
+  const indexes = [2, 3, 4, 5, 6, 7].map(at)
+  expect(indexes.filter(cache.isLoaded)).toEqual([3])
+  expect(() => cache.entry(at(5))).toThrow("read from the database")
+  expect(indexes.map(cache.term)).toEqual([undefined, 1, 4, 9, 9, undefined])
+  expect(cache.extent()).toEqual({ first: 3, last: 6, count: 4, bytes: 40 })
+})
+
+it("hides no large entry among small entries", () => {
+  const cache = new EntryCache()
+  const sizes = [10, 10, 2_000_000, 10]
+  for (const [nth, bytes] of sizes.entries())
+    cache.outline({ index: at(nth + 1), term: 1 as Term }, bytes)
+  expect([1, 2, 3, 4].map(at).map(cache.entryBytes)).toEqual(sizes)
+})

@@ -213,6 +213,7 @@ export class Service {
       head: send(log.head),
       records: send(log.records),
       read: (options) => send(Effect.suspend(() => (instance.replica ?? log).read(options))),
+      outline: (after) => send(Effect.suspend(() => (instance.replica ?? log).outline(after))),
       lead: commit(log.lead),
       confirm: commit(log.confirm),
       append: commit(log.append)

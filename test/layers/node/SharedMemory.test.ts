@@ -7,8 +7,10 @@ import * as Layer from "effect/Layer"
 import * as Logger from "effect/Logger"
 import * as TestClock from "effect/testing/TestClock"
 import * as TemporaryDirectory from "../../../scripts/processes/TemporaryDirectory.ts"
+import type { LogIndex, Term } from "../../../src/domain/Ids.ts"
 import { mebibyte } from "../../../src/domain/Limits.ts"
 import { Kv, NodeName } from "../../../src/index.ts"
+import { EntryCache } from "../../../src/layers/database-log/EntryCache.ts"
 import { SharedLog } from "../../../src/services/database-log/SharedLog.ts"
 import {
   LogMove,
@@ -74,6 +76,20 @@ it.effect("small entries and rows keep no block of Node's buffer pool", () =>
   }).pipe(onNode())
 )
 
+it("a million small entries take no memory once they are released", () => {
+  const cache = new EntryCache()
+  const record = Buffer.alloc(100)
+  collect()
+  const before = process.memoryUsage().heapUsed
+  for (let index = 1 as LogIndex; index <= 1_000_000; index++) {
+    cache.add({ index, term: 1 as Term }, record)
+    cache.release(index)
+  }
+  collect()
+  expect(process.memoryUsage().heapUsed - before).toBeLessThan(4 * mebibyte)
+  expect(cache.extent()?.count).toBe(1_000_000)
+})
+
 describe("a node with a directory frees the entries that it has applied", () => {
   const entryCount = 64
   const options = { beginSealed: false, settings: { compactionBytes: 1024 * mebibyte } } as const
@@ -99,30 +115,45 @@ describe("a node with a directory frees the entries that it has applied", () => 
         ...write,
         entries: write.entries.map((entry) => ({ ...entry, data: Buffer.from(entry.data) }))
       })
+    const reads = { bytes: 0, ownBytesMax: 0 }
+    const read: typeof shared.read = Effect.fnUntraced(function* (reading) {
+      const page = yield* shared.read(reading)
+      for (const { data } of page.entries) reads.bytes += data.length
+      // A collection is slow, so only the last pages are measured.
+      if (reading.after.index > entryCount - 4) {
+        const ownBytes = (yield* bufferBytes) - before - entryCount * mebibyte
+        reads.ownBytesMax = Math.max(reads.ownBytesMax, ownBytes)
+      }
+      return page
+    })
     const below = [
-      Layer.succeed(SharedLog, { ...shared, append }),
+      Layer.succeed(SharedLog, { ...shared, append, read }),
       kek(),
       Logger.layer([])
     ] as const
-    return { below, directory, expectFreed }
+    return { below, directory, expectFreed, reads }
   })
 
-  it.live("after a write, and after the replay of an opening", () =>
+  it.live("after a write, and during the replay of an opening", () =>
     Effect.gen(function* () {
-      const { below, directory, expectFreed } = yield* setUp
+      const { below, directory, expectFreed, reads } = yield* setUp
       const open = (path: string) =>
         Effect.provide(Layer.provide(SharedNode.layerKv({ ...options, directory: path }), below))
       yield* open(directory)(Effect.andThen(fill, expectFreed))
       yield* open(yield* TemporaryDirectory.make("memory"))(expectFreed)
+      expect(reads.ownBytesMax).toBeGreaterThan(0)
+      expect(reads.ownBytesMax).toBeLessThan((entryCount * mebibyte) / 2)
     })
   )
 
-  it.live("after a move", () =>
+  it.live("after a move, and a restart does not read them again", () =>
     Effect.gen(function* () {
-      const { below, directory, expectFreed } = yield* setUp
+      const { below, directory, expectFreed, reads } = yield* setUp
       const node = MovableNode.layerKv({ ...options, directory, nodeName: NodeName.make("n1") })
       const move = LogMove.use((service) => service.move)
       yield* Effect.provide(Effect.all([fill, move, expectFreed]), Layer.provide(node, below))
+      expect(yield* Effect.provide(Kv.getText("a"), Layer.provide(node, below))).toBe("small")
+      expect(reads.bytes).toBe(0)
     })
   )
 })

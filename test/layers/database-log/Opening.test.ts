@@ -1,0 +1,187 @@
+/** An opening reads the log a page at a time, and a fault at any page leaves nothing half open (SPEC §25). */
+import * as Effect from "effect/Effect"
+import * as Fiber from "effect/Fiber"
+import * as Latch from "effect/Latch"
+import * as Layer from "effect/Layer"
+import * as Logger from "effect/Logger"
+import * as References from "effect/References"
+import { describe, expect, it } from "vitest"
+import { Kv } from "../../../src/index.ts"
+import { compactAll } from "../../../src/layers/database-log/Scrub.ts"
+import { SharedLog, SharedLogMemory, SharedNode } from "../../../src/shared.ts"
+import { LogLines } from "../../support/LogLines.ts"
+import { kek } from "../../support/MemoryNode.ts"
+import { seedCount } from "../../support/SeedCount.ts"
+import { type Service, simulate } from "./SimulatedService.ts"
+
+const keys = [..."abcdefgh"]
+const pass = (seconds: number) => Effect.sleep(seconds * 1_000)
+
+/** Leaves a log of two terms. */
+function* fill(service: Service, { hasSnapshot }) {
+  for (const half of [keys.slice(0, 4), keys.slice(4)]) {
+    const holder = yield* service.holder()
+    for (const key of half) {
+      yield* holder.put(key, key)
+      if (hasSnapshot && key === "a") yield* Effect.provideContext(compactAll, holder.node)
+    }
+    yield* holder.stop
+  }
+}
+
+function* expectWhole(holder) {
+  expect(yield* Effect.forEach(keys, (key) => holder.get(key))).toEqual(keys)
+  yield* holder.put("new")
+}
+
+/** Shortens each page to `size` entries, and runs `before` ahead of each page and of the snapshot. */
+function paged(log, size: number, before) {
+  const shorten = (read) =>
+    Effect.map(Effect.andThen(before, read), ({ entries, head }) => ({
+      head,
+      entries: entries.slice(0, size)
+    }))
+  return {
+    ...log,
+    snapshot: Effect.andThen(before, log.snapshot),
+    outline: log.outline && ((after) => shorten(log.outline(after))),
+    read: (options) => (options.bytesMax === 0 ? log.read(options) : shorten(log.read(options)))
+  }
+}
+
+const program = (service: Service, wrap, lines = new LogLines()) =>
+  SharedNode.layerKv().pipe(
+    Layer.provide(Layer.effect(SharedLog, SharedLog.useSync(wrap))),
+    Layer.provide([
+      SharedLogMemory.layer({ database: service.database, log: "log" }),
+      kek(),
+      Logger.layer([lines.logger]),
+      Layer.succeed(References.MinimumLogLevel, "Info")
+    ])
+  )
+
+const readAll = Effect.forEach(keys, (key) => Kv.getText(key))
+
+/** Runs `trial` once for each read of an opening, which waits at that read until `resume`. */
+function atEachPage(seed: number, trial: (service: Service, stop) => Generator) {
+  simulate(seed, function* (service) {
+    yield* fill(service, { hasSnapshot: seed % 2 === 1 })
+    const size = 3 + service.sim.numbers.below(4)
+    const own = (log) => (seed % 3 === 0 ? { ...log, outline: undefined } : log)
+    const restore = service.backup()
+    let readCount = 0
+    const counting = (log) =>
+      paged(
+        own(log),
+        size,
+        Effect.sync(() => readCount++)
+      )
+    yield* Effect.provide(Effect.void, program(service, counting))
+    expect(readCount).toBeGreaterThan(3)
+    for (let nth = 0; nth < readCount; nth++) {
+      restore()
+      const [reached, resumed] = [Latch.makeUnsafe(false), Latch.makeUnsafe(false)]
+      let count = 0
+      const before = Effect.suspend(() =>
+        count++ === nth ? Effect.andThen(reached.open, resumed.await) : Effect.void
+      )
+      const wrap = (log) => ({ ...paged(own(log), size, before), patienceMillis: 5_000 })
+      yield* trial(service, { wrap, reached: reached.await, resume: resumed.open })
+    }
+  })
+}
+
+function* startInstance(service: Service, { reached, wrap }) {
+  service.wrapLog = wrap
+  const instance = yield* service.start()
+  service.wrapLog = (log) => log
+  yield* reached
+  return instance
+}
+
+/** Returns the effect that resumes the opening, and gives the tag of its failure. */
+function* startProgram(service: Service, { reached, resume, wrap }) {
+  const lines = new LogLines()
+  const fiber = yield* Effect.forkChild(Effect.provide(Effect.void, program(service, wrap, lines)))
+  yield* reached
+  return Effect.map(Effect.andThen(resume, Effect.flip(Fiber.join(fiber))), ({ _tag }) => {
+    expect(lines.events).not.toContain("Halted")
+    return _tag
+  })
+}
+
+const seeds = Array.from({ length: seedCount({ few: 1, all: 3 }) }, (_, at) => at + 1)
+
+describe.each(seeds)("at each page of an opening, with seed %i,", (seed) => {
+  it("a kill leaves the log as it was", () =>
+    atEachPage(seed, function* (service, stop) {
+      const { last } = service.head
+      yield* (yield* startInstance(service, stop)).kill
+      expect(service.head.last).toEqual(last)
+      expect(
+        yield* Effect.provide(
+          readAll,
+          program(service, (log) => log)
+        )
+      ).toEqual(keys)
+    }))
+
+  it.each([
+    ["waits for a short outage", 3, 1],
+    ["tries again after a long outage", 8, 2]
+  ])("an instance %s", (_, seconds, turnCount) =>
+    atEachPage(seed, function* (service, stop) {
+      const instance = yield* startInstance(service, stop)
+      service.database.fallSilent()
+      yield* Effect.andThen(stop.resume, pass(seconds))
+      service.database.answerAgain()
+      yield* expectWhole(yield* instance.serves)
+      expect(instance.turnCount).toBe(turnCount)
+      expect(instance.lines.events).not.toContain("Halted")
+      yield* instance.stop
+    })
+  )
+
+  it("a long outage fails a program with its typed error, even if the read hangs at first", () =>
+    atEachPage(seed, function* (service, stop) {
+      const failure = yield* startProgram(service, stop)
+      service.database.fallSilent()
+      yield* pass(30)
+      expect(yield* failure).toBe("SharedLogUnavailable")
+      service.database.answerAgain()
+    }))
+
+  it.each([
+    ["takes the lead", Effect.void, /^SharedLogFenced$/],
+    ["trims the log", compactAll, /^SharedLog(Fenced|Trimmed)$/]
+  ])("the opening fails if a second opener %s", (_, work, tags) =>
+    atEachPage(seed, function* (service, stop) {
+      const failure = yield* startProgram(service, stop)
+      const second = yield* service.holder()
+      yield* Effect.provideContext(work, second.node)
+      expect(yield* failure).toMatch(tags)
+      yield* expectWhole(second)
+      yield* second.stop
+    })
+  )
+})
+
+it.each([
+  ["with", {}],
+  ["without", { outline: undefined }]
+])("a short log takes one read, %s `outline`", (_, fields) =>
+  simulate(1, function* (service) {
+    yield* fill(service, { hasSnapshot: true })
+    let readCount = 0
+    const counting = (log) => ({
+      ...paged(
+        { ...log, ...fields },
+        1_000,
+        Effect.sync(() => readCount++)
+      ),
+      snapshot: log.snapshot
+    })
+    expect(yield* Effect.provide(readAll, program(service, counting))).toEqual(keys)
+    expect(readCount).toBe(1)
+  })
+)
