@@ -43,6 +43,7 @@ const make = Effect.fnUntraced(function* (options: Options) {
   const context = yield* Effect.context<SharedLead | Snapshot.Needs>()
   const before = Effect.provideContext(saveSnapshot(groupId), context)
   const polls = yield* Following.makePolls
+  const openedAt = (yield* RaftLogStore).reader.lastIndex()
   const followsData = () => !hasOwnLimits(options) && snapshotBytes() !== undefined
   const compaction = yield* LogCompactionLive.make({
     groupId,
@@ -55,7 +56,8 @@ const make = Effect.fnUntraced(function* (options: Options) {
     progressed: () => {
       release(applied.position.index)
       polls.appended()
-      compaction.progressed()
+      // A snapshot would slow the replay down, and be outdated at its end.
+      if (applied.position.index > openedAt) compaction.progressed()
     },
     // The engine watches `failed`, so it stops as soon as this process is no longer the leader of the log.
     failed: Effect.raceFirst(compaction.failed, failed)
@@ -66,8 +68,8 @@ export const layer = (options: Options) =>
   Layer.provideMerge(Scrub.layer, Layer.effect(LogCompaction, make(options)))
 
 /**
- * Compacts a log that has grown far past its limit, before the node is used. Otherwise, processes that close
- * the log soon after they open it would interrupt every compaction.
+ * Compacts a log that has grown far past its limit, before a program uses it. Otherwise, processes that
+ * close the log soon after they open it would interrupt every compaction.
  */
 export const catchUp = Effect.fnUntraced(function* (options: Options) {
   const { bytes, reader } = yield* RaftLogStore

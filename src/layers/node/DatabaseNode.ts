@@ -103,18 +103,18 @@ const prepare = Effect.fnUntraced(function* ({ directory, sealing, settings }: O
   yield* SharedSealingLive.warnOfDirectory(directory)
 })
 
-/** The layers above a node that has replayed its log. */
+const guards = Layer.merge(SharedSealingLive.guard, Slots.layer)
+
+/** The layers above a program's node that has replayed its log. */
 export const afterReplay = (options: Options) =>
-  Layer.provideMerge(
-    Layer.effectDiscard(prepare(options)),
-    Layer.merge(SharedSealingLive.guard, Slots.layer)
-  )
+  Layer.provideMerge(Layer.effectDiscard(prepare(options)), guards)
 
 /** The node of `sealog serve`. Like a member, it exposes every service, and starts at the newest level. */
 export const served = (options: Options) =>
   open(options, (nodeName) => {
     const replica = Node.replicaOn({ nodeName }, LogParts.of({ ...options, groupId }))
-    const node = afterReplay(options).pipe(
+    // A service stays open, so it compacts while it serves.
+    const node = guards.pipe(
       Layer.provide(Node.replayed),
       Layer.provideMerge(MachineKind.around(MachineKind.kv, replica)),
       Layer.provide(AdmissionAlone.layer({ isPinned: true }))

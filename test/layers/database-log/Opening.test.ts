@@ -185,3 +185,28 @@ it.each([
     expect(readCount).toBe(1)
   })
 )
+
+it("an instance serves before it saves a snapshot, and an idle restart then trims the log", () =>
+  simulate(1, function* (service) {
+    const value = "x".repeat(300_000)
+    const snapshotIndexes = []
+    service.wrapLog = (log) => ({
+      ...paged(log, 2, pass(0.1)),
+      saveSnapshot: (lead, snapshot) => {
+        snapshotIndexes.push(snapshot.at.index)
+        return Effect.delay(log.saveSnapshot(lead, snapshot), 60_000)
+      }
+    })
+    const first = yield* service.holder()
+    for (const key of keys) yield* first.put(key, value)
+    yield* first.kill
+    const { last } = service.head
+
+    const second = yield* service.holder()
+    expect(yield* second.get("h")).toBe(value)
+    expect(service.database.read("log").snapshot).toBeUndefined()
+    yield* Effect.andThen(pass(30), second.stop)
+    expect(snapshotIndexes[1], "no save begins during the replay").toBeGreaterThan(last.index)
+    yield* Effect.andThen(service.holder(), pass(65))
+    expect(service.head.trimmed.index).toBeGreaterThanOrEqual(last.index)
+  }))
