@@ -28,6 +28,8 @@ metadata:
   labels: { app.kubernetes.io/name: sealog }
 spec:
   replicas: 2
+  # A rollout waits as long as the startup probe.
+  progressDeadlineSeconds: 3600
   # An old pod stops only after a new one has tested its KEK and the database.
   strategy:
     rollingUpdate: { maxSurge: 1, maxUnavailable: 0 }
@@ -77,11 +79,11 @@ spec:
           ports:
             - { name: clients, containerPort: 7070 }
             - { name: metrics, containerPort: 9464 }
-          # An instance that finds no holder loads the store before it answers any probe.
+          # An instance that finds no holder loads the store before it answers any probe. It gets an hour.
           startupProbe:
             httpGet: { path: /healthz, port: metrics, scheme: HTTPS }
             periodSeconds: 5
-            failureThreshold: 120
+            failureThreshold: 720
           livenessProbe:
             httpGet: { path: /healthz, port: metrics, scheme: HTTPS }
             periodSeconds: 10

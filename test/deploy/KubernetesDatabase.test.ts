@@ -53,6 +53,12 @@ it("every probe asks for /healthz, which a standby passes too", () => {
   expect(env).toContainEqual({ name: "SEALOG_METRICS_LISTEN", value: `0.0.0.0:${containerPort}` })
 })
 
+it("the startup probe and a rollout wait an hour for an opening", () => {
+  const { failureThreshold, periodSeconds } = pod.containers[0]!.startupProbe!
+  const { progressDeadlineSeconds } = Manifest.ofKind("Deployment", all).spec!
+  expect([failureThreshold! * periodSeconds!, progressDeadlineSeconds]).toEqual([3_600, 3_600])
+})
+
 it("the instances and the job have the image, the user and the restrictions of a cluster's pods", () => {
   const member = Manifest.ofKind("StatefulSet").spec!.template.spec!
   const { fsGroupChangePolicy: _, ...user } = member.securityContext!

@@ -30,6 +30,7 @@ import * as Periodic from "../runtime/Periodic.ts"
 import * as RunningClock from "../runtime/RunningClock.ts"
 import { IsUrgent } from "../runtime/UrgentWarning.ts"
 import * as TelemetryLive from "../telemetry/TelemetryLive.ts"
+import * as OpeningProgress from "./OpeningProgress.ts"
 import { newHead } from "./Rules.ts"
 import * as SeatNotice from "./SeatNotice.ts"
 import * as SeatTurn from "./SeatTurn.ts"
@@ -169,7 +170,7 @@ const hold = Effect.fnUntraced(function* <A, C, E>(
   const ousted = Effect.flatMap(Fiber.join(beats), () => Effect.fail(new SeatLost({ offer })))
   // The previous holder closes at its next beat. It can then finish its requests, and free a shared address.
   if (wasOffered) yield* Effect.sleep(2 * Seat.beatMillis)
-  const { log } = instance.witness
+  const { log, report } = OpeningProgress.make(instance.witness.log)
   // A disk can hold up the opening until the seat has lapsed. The lead would then fence the next holder.
   const lead: typeof log.lead = Effect.fnUntraced(function* (own) {
     while (!(yield* turn.beat(notice))) yield* Effect.sleep(Seat.beatMillis)
@@ -182,7 +183,7 @@ const hold = Effect.fnUntraced(function* <A, C, E>(
       cache = store
     })
   )
-  const node = yield* Effect.raceFirst(opening, ousted)
+  const node = yield* Effect.raceAllFirst([opening, ousted, urgently(report)])
   const own: Context.Context<NodeServices> = node
   if (Context.get(own, NodeStatus).read().halted === undefined) {
     ofNode = SeatNotice.of(own)

@@ -5,6 +5,7 @@ import * as Latch from "effect/Latch"
 import * as Layer from "effect/Layer"
 import * as Logger from "effect/Logger"
 import * as References from "effect/References"
+import * as Stream from "effect/Stream"
 import { describe, expect, it } from "vitest"
 import { Kv } from "../../../src/index.ts"
 import { compactAll } from "../../../src/layers/database-log/Scrub.ts"
@@ -209,4 +210,29 @@ it("an instance serves before it saves a snapshot, and an idle restart then trim
     expect(snapshotIndexes[1], "no save begins during the replay").toBeGreaterThan(last.index)
     yield* Effect.andThen(service.holder(), pass(65))
     expect(service.head.trimmed.index).toBeGreaterThanOrEqual(last.index)
+  }))
+
+it("an instance logs each step of a long opening, and stops that once it serves", () =>
+  simulate(1, function* (service) {
+    yield* fill(service, { hasSnapshot: true })
+    service.wrapLog = (log) => ({
+      ...paged(log, 3, pass(10)),
+      snapshot: Effect.map(log.snapshot, (stored) => ({
+        ...stored,
+        bytes: Stream.tap(stored.bytes, () => pass(10))
+      }))
+    })
+    const { index } = service.head.last
+    const { lines } = yield* service.holder()
+    const progress = () =>
+      lines.all
+        .map(({ message }) => message)
+        .filter((text) => text.startsWith("still opening"))
+        .join("\n")
+    const text = progress()
+    expect(text).toMatch(
+      new RegExp(`listing .*snapshot, at 0 of 1 MiB.*replaying .* up to ${index}$`, "s")
+    )
+    yield* pass(30)
+    expect(progress()).toBe(text)
   }))
