@@ -5,6 +5,7 @@
  * Proof: `test/layers/database-log/Takeover.test.ts`.
  */
 import * as Effect from "effect/Effect"
+import * as Backoff from "../../domain/Backoff.ts"
 import {
   SharedLogMissing,
   SharedLogMoving,
@@ -15,6 +16,7 @@ import {
 import * as Seat from "../../domain/database-log/Seat.ts"
 import type { Position } from "../../domain/raft/Position.ts"
 import { Keystore } from "../../services/encryption/Keystore.ts"
+import * as MonotonicClock from "../runtime/MonotonicClock.ts"
 import * as TelemetryLive from "../telemetry/TelemetryLive.ts"
 import * as BegunMove from "./BegunMove.ts"
 import { isSamePosition } from "./Rules.ts"
@@ -46,8 +48,14 @@ export interface Instance<E> {
   accepted: ReadonlyArray<Position> | undefined
   /** An accepted loss whose record stays in the seat until this process has opened the log. */
   lost: Position | undefined
+  /** Whether its cache has had a mark. The damage may be in the database, so no time heals this. */
   wasDamaged: boolean
+  /** In how many turns its disk was stuck, and when the last of them ended. */
+  stalls: { readonly count: number; readonly endMillis: number } | undefined
 }
+
+/** For how long a stall counts against an instance, after its node has closed and so its disk works again. */
+const stallPauses: Backoff.Pauses = { min: 2 * Seat.lifetimeMillis, max: 600_000 }
 
 /** The fields that every body of this process has. */
 export const noticeOf = ({ lost, witness }: Instance<unknown>): Seat.Notice => ({
@@ -66,6 +74,7 @@ export const awaitSeat = Effect.fnUntraced(function* <C, E>(
   const keystore = yield* Keystore
   const fitOnce = yield* Effect.cached(Effect.andThen(cache?.empty ?? Effect.void, onFit))
   const logOnce = yield* Effect.cached(TelemetryLive.log({ _tag: "StandingBy" }))
+  const warnOnce = yield* Effect.cached(warnOfRefusal(instance))
   let isChecked = false
   let isMissing = false
   const { mayClaim } = yield* turn.take(
@@ -81,7 +90,11 @@ export const awaitSeat = Effect.fnUntraced(function* <C, E>(
       if (notice?.level !== undefined) {
         yield* SeatNotice.requireFit(notice, keystore)
         yield* fitOnce
-        takesOffer = notice.offer !== undefined && isBetter(instance, notice.offer)
+        const { offer } = notice
+        if (offer?.isDamaged && isSuspect(instance, yield* MonotonicClock.nowMillis))
+          yield* warnOnce
+        else if (offer !== undefined)
+          takesOffer = cache === undefined || cache.freeBytes() >= offer.freeBytesMin
       }
       if (!mayClaim && !takesOffer) return yield* Effect.as(logOnce, undefined)
       // A program's move knows no seat, and opening the log would end that move.
@@ -125,7 +138,15 @@ const requireEntries = Effect.fnUntraced(function* (
   )
 })
 
-/** Two bad disks must not take turns. Free space can be measured, but only the past speaks for damage. */
-const isBetter = ({ cache, wasDamaged }: Instance<unknown>, offer: Seat.Offer): boolean =>
-  !(offer.isDamaged && wasDamaged) &&
-  (cache === undefined || cache.freeBytes() >= offer.freeBytesMin)
+/** Two bad disks must not take turns quickly. Free space can be measured, but only the past speaks for damage. */
+const isSuspect = ({ stalls, wasDamaged }: Instance<unknown>, nowMillis: number): boolean =>
+  wasDamaged ||
+  (stalls !== undefined &&
+    nowMillis < stalls.endMillis + Backoff.millis(stalls.count - 1, stallPauses))
+
+const warnOfRefusal = ({ wasDamaged }: Instance<unknown>): Effect.Effect<void> =>
+  Effect.logWarning(
+    wasDamaged
+      ? "this standby does not replace the damaged or stuck holder, because its own cache was damaged too. Check its disk, and restart it"
+      : "this standby waits before it replaces the damaged or stuck holder, because its own disk was stuck recently"
+  )

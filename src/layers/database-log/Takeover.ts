@@ -25,7 +25,9 @@ import type { SeatStore } from "../../services/database-log/SeatStore.ts"
 import { SharedLead } from "../../services/database-log/SharedLead.ts"
 import { SharedLog } from "../../services/database-log/SharedLog.ts"
 import type { Keystore } from "../../services/encryption/Keystore.ts"
+import { DamageMark } from "../../services/integrity/DamageMark.ts"
 import { NodeStatus } from "../../services/node/NodeStatus.ts"
+import * as MonotonicClock from "../runtime/MonotonicClock.ts"
 import * as Periodic from "../runtime/Periodic.ts"
 import * as RunningClock from "../runtime/RunningClock.ts"
 import { IsUrgent } from "../runtime/UrgentWarning.ts"
@@ -77,7 +79,8 @@ export const run = Effect.fnUntraced(function* <C, E extends Error>(
     witness,
     accepted: undefined,
     lost: undefined,
-    wasDamaged: false
+    wasDamaged: false,
+    stalls: undefined
   }
   for (;;) {
     const turn = yield* SeatTurn.make
@@ -151,10 +154,17 @@ const hold = Effect.fnUntraced(function* <A, C, E>(
   )
   yield* TelemetryLive.log({ _tag: "SeatTaken" })
   let cache: Watched | undefined
+  let wasStuck = false
+  // This runs after the node has closed, which waits for the disk.
+  yield* Effect.addFinalizer(() =>
+    Effect.map(MonotonicClock.nowMillis, (endMillis) => {
+      if (wasStuck) instance.stalls = { count: (instance.stalls?.count ?? 0) + 1, endMillis }
+    })
+  )
   // A standby takes no offer from an opening, which has no level. So a stuck opening stops beating.
   let ofNode: Effect.Effect<Seat.Notice> = Effect.gen(function* () {
     while (Seat.isStuck(cache?.writeWaitMillis?.())) {
-      instance.wasDamaged = true
+      wasStuck = true
       yield* Effect.sleep(Seat.beatMillis)
     }
     return {}
@@ -163,7 +173,6 @@ const hold = Effect.fnUntraced(function* <A, C, E>(
   const notice = Effect.gen(function* () {
     const fields = yield* ofNode
     offer = fields.offer
-    instance.wasDamaged ||= offer?.isDamaged === true
     return { ...fields, ...Standby.noticeOf(instance) }
   })
   const beats = yield* Effect.forkScoped(turn.keep(notice))
@@ -186,7 +195,11 @@ const hold = Effect.fnUntraced(function* <A, C, E>(
   const node = yield* Effect.raceAllFirst([opening, ousted, urgently(report)])
   const own: Context.Context<NodeServices> = node
   if (Context.get(own, NodeStatus).read().halted === undefined) {
-    ofNode = SeatNotice.of(own)
+    ofNode = Effect.map(SeatNotice.of(own), (fields) => {
+      if (Context.get(own, DamageMark).current() !== undefined) instance.wasDamaged = true
+      else if (fields.offer?.isDamaged) wasStuck = true
+      return fields
+    })
     if (instance.lost !== undefined) {
       instance.lost = undefined
       yield* turn.beat(notice)

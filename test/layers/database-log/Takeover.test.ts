@@ -328,6 +328,7 @@ describe.each(Object.entries(harms))("a holder whose cache is %s", (kind, harm) 
     harm(yield* second.serves)
     yield* pass(15)
     expect([first.turnCount, second.turnCount]).toEqual([1, 1])
+    expect(first.warnings.includes("its own cache was damaged")).toBe(kind === "damaged")
     first.freeBytes = 10 * gibibyte
     Context.get(second.node, DamageMark).clear("apply")
     harms.full(second)
@@ -400,11 +401,32 @@ describe("a holder whose disk hangs", () => {
     expect(standby.turnCount).toBe(0)
   })
 
-  it("takes no turns with a disk that hangs too", function* (service) {
-    const [first, second] = [yield* service.holder(), yield* service.standby()]
-    yield* first.disk.close
-    yield* second.serves
-    yield* Effect.all([first.disk.open, second.disk.close, pass(40)])
-    expect([first.turnCount, second.turnCount]).toEqual([1, 1])
+  const laterHarms = { damaged: harms.damaged, stuck: ({ disk }) => disk.closeUnsafe() }
+  for (const [kind, harm] of Object.entries(laterHarms)) {
+    for (const when of ["served", "opened the log"]) {
+      it(`replaces a ${kind} holder after a stall that came while it ${when}`, function* (service) {
+        const first = yield* when === "served" ? service.holder() : service.start()
+        yield* Effect.andThen(first.disk.close, pass(1))
+        const second = yield* service.holder()
+        yield* Effect.all([second.put("a"), pass(60), first.disk.open])
+        harm(second)
+        yield* pass(18)
+        expect(first.turnCount).toBe(1)
+        expect(first.warnings).toContain("its own disk was stuck")
+        expect(yield* (yield* first.serves).get("a")).toBe("1")
+      })
+    }
+  }
+
+  it("takes turns ever more slowly with a disk that hangs too", function* (service) {
+    const both = [yield* service.holder(), yield* service.standby()]
+    const turnCount = () => both[0].turnCount + both[1].turnCount
+    const counts = []
+    for (let second = 1; second <= 600; second++) {
+      for (const { disk, node } of both) yield* node === undefined ? disk.open : disk.close
+      yield* pass(1)
+      if (second % 200 === 0) counts.push(turnCount())
+    }
+    expect(counts).toEqual([6, 8, 9])
   })
 })
