@@ -15,6 +15,23 @@ tests:
             exp_annotations:
               summary: n1 has repaired damage in its data within the last day
               do: Check the node's disk. The node repairs itself only once a day.
+  # The disk of n1 hangs. n2 is idle, n3 is busy, and the scrub of n4 has one slow write. A standby has no such series.
+  - interval: 15s
+    input_series:
+      - { series: 'sealog_disk_wait_seconds{job="sealog",node="n1"}', values: 0+15x8 0 }
+      - { series: 'sealog_disk_wait_seconds{job="sealog",node="n2"}', values: 0x9 }
+      - { series: 'sealog_disk_wait_seconds{job="sealog",node="n3"}', values: 2x9 }
+      - { series: 'sealog_disk_wait_seconds{job="sealog",node="n4"}', values: 1x5 12 27 42 1 }
+    alert_rule_test:
+      - { eval_time: 1m, alertname: SealogDiskHangs }
+      - eval_time: 2m
+        alertname: SealogDiskHangs
+        exp_alerts:
+          - exp_labels: { severity: critical, job: sealog, node: n1 }
+            exp_annotations:
+              summary: The disk of n1 completes no write
+              do: Check that disk. With --database, start a standby, which then takes over.
+      - { eval_time: 2m15s, alertname: SealogDiskHangs }
   # The journal of n1 stalls for a moment.
   - interval: 15s
     input_series:

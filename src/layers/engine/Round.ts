@@ -176,14 +176,19 @@ const together = <E, F>(writing: Effect.Effect<void, E>, applying: Effect.Effect
 const makeWrite = Effect.fnUntraced(function* ({ driver, held }: Machinery) {
   const clock = yield* Clock.Clock
   const store = yield* RaftLogStore
-  const { counters, report } = yield* Telemetry
+  const { counters, depths, report } = yield* Telemetry
   const slow = new SlowWrites()
   const nowMillis = () => MonotonicClock.nowMillisUnsafe(clock)
+  let waitsSince: number | undefined
+  depths.logWaitMillis = () =>
+    waitsSince === undefined || driver.isStopped ? 0 : nowMillis() - waitsSince
   return (write: LogWrite) =>
     Effect.suspend(() => {
       const startedAt = nowMillis()
+      waitsSince = startedAt
       const heldBefore = held.totalAt(startedAt)
       return Effect.map(store.persist(write), () => {
+        waitsSince = undefined
         const endedAt = nowMillis()
         driver.timelines.synced(endedAt)
         const heldMillis = held.totalAt(endedAt) - heldBefore

@@ -19,6 +19,8 @@ export interface Depths {
   clientConnectionCount: () => number
   /** Bytes reserved for answers to clients. */
   answerBytes: () => number
+  /** How long the engine's current write to the log has waited, or 0. */
+  logWaitMillis?: () => number
 }
 
 export class Telemetry extends Context.Service<

@@ -1,4 +1,4 @@
-/** What a holder reports of the disk under its cache, in its status and in its seat (SPEC §25). */
+/** What a holder reports of the disk under its cache, in its status, its seat and its metrics (SPEC §25). */
 import { expect, it } from "@effect/vitest"
 import * as Clock from "effect/Clock"
 import * as Context from "effect/Context"
@@ -6,16 +6,19 @@ import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import * as Layer from "effect/Layer"
 import * as Logger from "effect/Logger"
+import * as Metric from "effect/Metric"
 import * as TemporaryDirectory from "../../../scripts/processes/TemporaryDirectory.ts"
 import * as SeatNotice from "../../../src/layers/database-log/SeatNotice.ts"
 import * as DatabaseNode from "../../../src/layers/node/DatabaseNode.ts"
 import * as Node from "../../../src/layers/node/Node.ts"
 import { CacheWatch, type Watched } from "../../../src/services/database-log/CacheWatch.ts"
+import { SharedLead } from "../../../src/services/database-log/SharedLead.ts"
 import { NodeStatus } from "../../../src/services/node/NodeStatus.ts"
 import { StateStore } from "../../../src/services/storage/StateStore.ts"
 import { MemoryDatabase, SharedLogMemory } from "../../../src/shared.ts"
 import { kek } from "../../support/MemoryNode.ts"
 import { put } from "../../support/NodeCalls.ts"
+import { valueOf } from "../../support/Scraping.ts"
 
 const setUp = Effect.gen(function* () {
   const database = new MemoryDatabase()
@@ -25,6 +28,7 @@ const setUp = Effect.gen(function* () {
     monotonicTimeNanosUnsafe: () => real.monotonicTimeNanosUnsafe() + skippedNanos
   })
   const directory = yield* TemporaryDirectory.make("cache")
+  const inRegistry = Effect.provideService(Metric.MetricRegistry, new Map())
   const watched: Array<Watched> = []
   const node = yield* DatabaseNode.served({ directory, beginSealed: false }).pipe(
     Layer.provide([
@@ -34,6 +38,7 @@ const setUp = Effect.gen(function* () {
       Logger.layer([])
     ]),
     Layer.build,
+    inRegistry,
     Effect.provideService(Clock.Clock, clock),
     Effect.provideService(CacheWatch, (store) => void watched.push(store))
   )
@@ -43,11 +48,13 @@ const setUp = Effect.gen(function* () {
   const reportsAfter = (seconds: number) => {
     skippedNanos += BigInt(seconds * 1e9)
     const { offer } = Effect.runSync(SeatNotice.of(node))
-    return [Context.get(node, NodeStatus).read().isDiskStuck, offer?.isDamaged]
+    const waitSeconds = Effect.runSync(inRegistry(valueOf("sealog_disk_wait_seconds")))
+    return [Context.get(node, NodeStatus).read().isDiskStuck, offer?.isDamaged, waitSeconds >= 10]
   }
   return {
     database,
     flush,
+    lead: Context.get(node, SharedLead),
     reportsAfter,
     stage,
     watched,
@@ -55,7 +62,8 @@ const setUp = Effect.gen(function* () {
   }
 })
 
-const sound = [undefined, undefined]
+const sound = [undefined, undefined, false]
+const stuck = [true, true, true]
 
 it.live(
   "a holder is stuck, and offers its seat, while a write to its cache has waited for 10 s",
@@ -64,7 +72,7 @@ it.live(
       const { flush, reportsAfter, write } = yield* setUp
       yield* write
       const flushing = Effect.runFork(flush)
-      expect([reportsAfter(1), reportsAfter(9)]).toEqual([sound, [true, true]])
+      expect([reportsAfter(1), reportsAfter(9)]).toEqual([sound, stuck])
       yield* Fiber.join(flushing)
       expect(reportsAfter(60)).toEqual(sound)
     })
@@ -81,7 +89,7 @@ it.live(
       const completing = Effect.runFork(staging.complete)
       // The write starts in a microtask, and ends in a later turn of the event loop.
       yield* Effect.promise(async () => {})
-      expect(reportsAfter(10)).toEqual([true, true])
+      expect(reportsAfter(10)).toEqual(stuck)
       expect(watched[0]?.writeWaitMillis?.(), "an opening sees it too").toBeGreaterThanOrEqual(
         10_000
       )
@@ -92,10 +100,10 @@ it.live(
 
 it.live("a holder is not stuck while its writes wait for the database", () =>
   Effect.gen(function* () {
-    const { database, reportsAfter, write } = yield* setUp
+    const { database, lead, reportsAfter, write } = yield* setUp
     database.fallSilent()
     yield* Effect.forkChild(write, { startImmediately: true })
-    yield* Effect.yieldNow
+    yield* Effect.repeat(Effect.yieldNow, { until: () => lead.waitMillis() > 0 })
     expect(reportsAfter(60)).toEqual(sound)
     database.answerAgain()
   })

@@ -313,6 +313,23 @@ describe("in a node's metrics", () => {
     }
   )
 
+  it.effect("`sealog_disk_wait_seconds` grows only while a write to the log waits", () => {
+    const gate = new Gate()
+    const afterSecond = Effect.andThen(TestClock.adjust(1_000), valueOf("sealog_disk_wait_seconds"))
+    return withRegistry(
+      Effect.gen(function* () {
+        yield* ready
+        gate.close()
+        const writing = yield* Effect.forkChild(put("a", "1"))
+        yield* gate.reached
+        expect([yield* afterSecond, yield* afterSecond]).toEqual([1, 2])
+        gate.open()
+        yield* Fiber.join(writing)
+        expect(yield* afterSecond).toBe(0)
+      }).pipe(Effect.provide(gatedNode({ disk: new MemoryDisk(), gate })))
+    )
+  })
+
   it.effect(
     "`sealog_flushed_index` stays behind `sealog_applied_index` until the state is flushed to disk",
     () => {
