@@ -35,7 +35,7 @@ export interface CompactionLimits {
 export const databaseBytesMax = (snapshotBytes: number): number =>
   Math.max(Limits.mebibyte, snapshotBytes)
 
-/** Lowers the limits for a log in a database, because each opening reads every entry. */
+/** Lowers the limits for a log in a database, because each takeover replays the entries. */
 export const inDatabase = (limits: CompactionLimits, snapshotBytes: number): CompactionLimits => ({
   ...limits,
   bytesMax: Math.min(limits.bytesMax, databaseBytesMax(snapshotBytes)),

@@ -1,7 +1,7 @@
 /**
  * What the leader of a log in a database keeps in memory of the untrimmed entries (SPEC §25).
  *
- * The cache knows the term and the approximate size of every entry, which Raft and the compaction need. It has
+ * The cache knows the term and the rough size of every entry, which Raft and the compaction need. It has
  * the records of one range of entries: a page of the replay, or the new entries that are not released yet.
  * Reading another record is a bug, and throws.
  * Proof: `test/layers/database-log/EntryCache.test.ts`, `test/layers/node/SharedMemory.test.ts`.

@@ -210,7 +210,7 @@ export class LeaderLog {
     return this.entries.term(next) !== undefined && !this.entries.isLoaded(next)
   }
 
-  /** A failed read must fail the opening, and not halt the node. So the engine waits here until it is closed. */
+  /** A failed read must fail the opening, and not halt the node. So the engine waits here for its end. */
   private load(applied: Position.Position): Effect.Effect<void> {
     if (this.lacksEntryAfter(applied)) {
       return Effect.catchCause(

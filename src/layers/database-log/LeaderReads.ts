@@ -1,6 +1,6 @@
 /**
- * Reads the entries of a log in a database for its leader. A result counts only if its head shows the leader's
- * own lead (SPEC §25).
+ * Reads the entries of a log in a database for its leader. A result counts only if its head shows the
+ * leader's own lead (SPEC §25).
  *
  * Proof: `test/layers/database-log/Opening.test.ts`, `test/layers/database-log/Takeover.test.ts`.
  */

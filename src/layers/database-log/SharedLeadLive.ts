@@ -47,7 +47,7 @@ export const make = Effect.fnUntraced(function* (log: LeaderLog) {
     Effect.forkScoped({ startImmediately: true })
   )
   const watch = Effect.flatMap(log.needsCheck, (isNeeded) => (isNeeded ? confirmed : Effect.void))
-  // Each page of the replay shows the lead. A failed check would halt a node whose opening should fail instead.
+  // Each page of the replay shows the lead. A failed check would halt a node whose opening must fail.
   const watching = Effect.andThen(log.replayed.await, Effect.forever(watch))
   yield* Effect.forkScoped(Effect.catchDefect(Effect.ignore(watching), halt))
   return SharedLead.of({

@@ -138,7 +138,7 @@ const requireEntries = Effect.fnUntraced(function* (
   )
 })
 
-/** Two bad disks must not take turns quickly. Free space can be measured, but only the past speaks for damage. */
+/** Two bad disks must not take turns quickly. Unlike free space, their health cannot be measured. */
 const isSuspect = ({ stalls, wasDamaged }: Instance<unknown>, nowMillis: number): boolean =>
   wasDamaged ||
   (stalls !== undefined &&
