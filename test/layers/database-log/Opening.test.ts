@@ -7,9 +7,13 @@ import * as Logger from "effect/Logger"
 import * as References from "effect/References"
 import * as Stream from "effect/Stream"
 import { describe, expect, it } from "vitest"
+import * as TemporaryDirectory from "../../../scripts/processes/TemporaryDirectory.ts"
+import * as Note from "../../../src/domain/log/Note.ts"
 import { Kv } from "../../../src/index.ts"
 import { compactAll } from "../../../src/layers/database-log/Scrub.ts"
-import { SharedLog, SharedLogMemory, SharedNode } from "../../../src/shared.ts"
+import * as Node from "../../../src/layers/node/Node.ts"
+import { LocalStore } from "../../../src/services/storage/LocalStore.ts"
+import { MemoryDatabase, SharedLog, SharedLogMemory, SharedNode } from "../../../src/shared.ts"
 import { LogLines } from "../../support/LogLines.ts"
 import { kek } from "../../support/MemoryNode.ts"
 import { seedCount } from "../../support/SeedCount.ts"
@@ -50,11 +54,11 @@ function paged(log, size: number, before) {
   }
 }
 
-const program = (service: Service, wrap, lines = new LogLines()) =>
-  SharedNode.layerKv().pipe(
+const program = ({ database, directory = undefined }, wrap, lines = new LogLines()) =>
+  SharedNode.layerKv({ directory }).pipe(
     Layer.provide(Layer.effect(SharedLog, SharedLog.useSync(wrap))),
     Layer.provide([
-      SharedLogMemory.layer({ database: service.database, log: "log" }),
+      SharedLogMemory.layer({ database, log: "log" }),
       kek(),
       Logger.layer([lines.logger]),
       Layer.succeed(References.MinimumLogLevel, "Info")
@@ -186,6 +190,38 @@ it.each([
     expect(readCount).toBe(1)
   })
 )
+
+it("a directory continues an interrupted replay, and begins again once it is marked as damaged", () =>
+  Effect.gen(function* () {
+    const database = new MemoryDatabase()
+    const directory = yield* TemporaryDirectory.make("opening")
+    yield* Effect.provide(
+      Effect.forEach(keys, (key) => Kv.put(key, key)),
+      program({ database }, (log) => log)
+    )
+    /** Opens the log, and stops at the page after index `until`. Returns where each page began. */
+    const open = Effect.fnUntraced(function* (until = Number.POSITIVE_INFINITY) {
+      const starts = []
+      const reached = Latch.makeUnsafe(false)
+      const read = (log) => (reading) => {
+        if (reading.after.index >= until) return Effect.andThen(reached.open, Effect.never)
+        if (reading.bytesMax > 0) starts.push(reading.after.index)
+        return log.read(reading)
+      }
+      const node = program({ database, directory }, (log) =>
+        paged({ ...log, read: read(log) }, 3, Effect.void)
+      )
+      const check = Effect.map(readAll, (values) => expect(values).toEqual(keys))
+      yield* Effect.raceFirst(Effect.provide(check, node), reached.await)
+      return starts
+    })
+    expect(yield* open(6)).toEqual([0, 3])
+    expect(yield* open(9)).toEqual([6])
+    const mark = LocalStore.use(({ writeNote }) => writeNote(Note.damage, Buffer.from("scan")))
+    yield* Effect.provide(mark, Node.storesOffline({ directory }))
+    expect((yield* open()).slice(0, 3)).toEqual([9, 0, 3])
+    expect(yield* open()).toEqual([])
+  }).pipe(Effect.scoped, Effect.runPromise))
 
 it("an instance serves before it saves a snapshot, and an idle restart then trims the log", () =>
   simulate(1, function* (service) {
