@@ -327,7 +327,8 @@ export class LeaderLog {
       const hardState = Result.getOrThrow(HardStateRecord.decode(groupId, record))
       if (hardState.term >= this.own.term) return record
       const term = (this.own.term - 1) as Term
-      return HardStateRecord.encode(groupId, { term, vote: undefined, commit: this.last.index })
+      const commit = Position.larger(hardState.commit, this.last.index)
+      return HardStateRecord.encode(groupId, { term, vote: undefined, commit })
     }
     if (name !== "snapshotPointer") return record
     const pointer = Result.getOrThrow(SnapshotPointerRecord.decode(groupId, record))
@@ -506,6 +507,12 @@ function withPointerAt(
   return new Map(records).set("snapshotPointer", moved)
 }
 
+function storedTermOf(groupId: GroupId, records: ReadonlyMap<string, Uint8Array>): Term {
+  const record = records.get("hardState")
+  const hardState = record && Result.getOrUndefined(HardStateRecord.decode(groupId, record))
+  return hardState?.term ?? Position.noTerm
+}
+
 /** Takes over the log, for a state that has applied the entries up to and including `applied`. */
 export const open = Effect.fnUntraced(function* (options: Options, applied: LogIndex) {
   const shared = yield* SharedLog
@@ -516,6 +523,10 @@ export const open = Effect.fnUntraced(function* (options: Options, applied: LogI
     applied
   })
   const stored = yield* retryWhileUnavailable(shared, shared.records)
+  // With the hard state of a newer leader, Raft would campaign in a higher term, and take the lead back.
+  if (storedTermOf(options.groupId, stored) >= own.term) {
+    yield* retryWhileUnavailable(shared, shared.confirm(own, head.last))
+  }
   const records = withPointerAt(options.groupId, stored, head.trimmed)
   const log = new LeaderLog(options, { shared, own, last: head.last, entries, records })
   if ((records.get(moving)?.length ?? 0) === 0) return log

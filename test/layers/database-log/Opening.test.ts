@@ -272,3 +272,21 @@ it("an instance logs each step of a long opening, and stops that once it serves"
     yield* pass(30)
     expect(progress()).toBe(text)
   }))
+
+it("an opening that reads the records of a second opener fails, and does not take the lead back", () =>
+  simulate(1, function* (service) {
+    yield* fill(service, { hasSnapshot: true })
+    const [reached, resumed] = [Latch.makeUnsafe(false), Latch.makeUnsafe(false)]
+    const wrap = (log) => ({
+      ...log,
+      records: Effect.andThen(Effect.all([reached.open, resumed.await]), log.records)
+    })
+    const failure = yield* startProgram(service, {
+      wrap,
+      reached: reached.await,
+      resume: resumed.open
+    })
+    const second = yield* service.holder()
+    expect(yield* failure).toBe("SharedLogFenced")
+    yield* expectWhole(second)
+  }))
