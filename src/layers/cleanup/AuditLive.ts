@@ -31,7 +31,11 @@ import { version } from "../../domain/Version.ts"
 import * as HistoryRecord from "../../domain/watch/HistoryRecord.ts"
 import { Boot } from "../../services/admission/Boot.ts"
 import { Audit } from "../../services/cleanup/Audit.ts"
-import { type Inspection, SharedLead } from "../../services/database-log/SharedLead.ts"
+import {
+  type Inspection,
+  isInDatabase,
+  SharedLead
+} from "../../services/database-log/SharedLead.ts"
 import { RaftEngine } from "../../services/engine/RaftEngine.ts"
 import { DamageMark } from "../../services/integrity/DamageMark.ts"
 import { NodeConfig } from "../../services/node/NodeConfig.ts"
@@ -78,7 +82,6 @@ const make = Effect.gen(function* () {
       return !audit.isComplete
     }).pipe(Effect.as(audit))
 
-  const isInDatabase = (): boolean => lead?.snapshotBytes() !== undefined
   /** Call this last: if the log moves to a database during the audit, only the entries there count. */
   const readDatabase = Effect.fnUntraced(function* (
     { entries, first, last }: LogAudit,
@@ -119,7 +122,7 @@ const make = Effect.gen(function* () {
       }),
       () => Effect.sync(() => delete passes.audit)
     )
-    yield* runAudit(logAudit, isInDatabase)
+    yield* runAudit(logAudit, () => isInDatabase(lead))
     const stateAudit = new StateAudit.StateAudit(stored, state)
     const { results, valueRowCount, values } = yield* runAudit(stateAudit)
     const { count: names } = yield* runAudit(new NameAudit(stored, valueRowCount))

@@ -8,7 +8,7 @@ import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import type { GroupId } from "../../domain/Ids.ts"
 import * as Compaction from "../../domain/log/Compaction.ts"
-import { SharedLead } from "../../services/database-log/SharedLead.ts"
+import { isInDatabase, SharedLead } from "../../services/database-log/SharedLead.ts"
 import { AppliedState } from "../../services/engine/AppliedState.ts"
 import { LogCompaction } from "../../services/engine/LogCompaction.ts"
 import { RaftEngine } from "../../services/engine/RaftEngine.ts"
@@ -38,13 +38,14 @@ const saveSnapshot = (groupId: GroupId) =>
 
 const make = Effect.fnUntraced(function* (options: Options) {
   const { groupId } = options
-  const { failed, release, snapshotBytes } = yield* SharedLead
+  const lead = yield* SharedLead
+  const { failed, release, snapshotBytes } = lead
   const applied = yield* AppliedState
   const context = yield* Effect.context<SharedLead | Snapshot.Needs>()
   const before = Effect.provideContext(saveSnapshot(groupId), context)
   const polls = yield* Following.makePolls
   const openedAt = (yield* RaftLogStore).reader.lastIndex()
-  const followsData = () => !hasOwnLimits(options) && snapshotBytes() !== undefined
+  const followsData = () => !hasOwnLimits(options) && isInDatabase(lead)
   const compaction = yield* LogCompactionLive.make({
     groupId,
     before,

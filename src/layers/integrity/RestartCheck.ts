@@ -8,7 +8,7 @@ import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Option from "effect/Option"
 import * as RestartRisk from "../../domain/telemetry/RestartRisk.ts"
-import { SharedLead } from "../../services/database-log/SharedLead.ts"
+import { isInDatabase, SharedLead } from "../../services/database-log/SharedLead.ts"
 import { Keystore } from "../../services/encryption/Keystore.ts"
 import { Sidecar } from "../../services/engine/Sidecar.ts"
 import { NodeIdentity } from "../../services/storage/NodeIdentity.ts"
@@ -26,7 +26,7 @@ const watchFiles = Effect.gen(function* () {
   const lead = Option.getOrUndefined(yield* Effect.serviceOption(SharedLead))
   const check = Effect.gen(function* () {
     // A start rebuilds the directory of a log that is in a database.
-    const detached = lead?.snapshotBytes() === undefined ? yield* files.check : undefined
+    const detached = isInDatabase(lead) ? undefined : yield* files.check
     telemetry.counters.isLogDeleted = detached?.isLogDeleted === true
     publish(telemetry, "files", detached?.detail)
   })

@@ -68,3 +68,7 @@ export class SharedLead extends Context.Service<
     readonly giveUp: Effect.Effect<void>
   }
 >()("sealog/SharedLead") {}
+
+/** A node on a disk has no `SharedLead`, and a movable node has one before its log moves. */
+export const isInDatabase = (lead: SharedLead["Service"] | undefined): boolean =>
+  lead?.snapshotBytes() !== undefined
