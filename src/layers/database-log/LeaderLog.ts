@@ -213,9 +213,11 @@ export class LeaderLog {
   /** A failed read must fail the opening, and not halt the node. So the engine waits here for its end. */
   private load(applied: Position.Position): Effect.Effect<void> {
     if (this.lacksEntryAfter(applied)) {
-      return Effect.catchCause(
-        this.confirm({ term: applied.term, index: applied.index }),
-        (cause) => Effect.andThen(Deferred.failCause(this.replayFailure, cause), Effect.never)
+      return this.confirm({ term: applied.term, index: applied.index }).pipe(
+        LeaderReads.orFenced(this.shared, this.own, this.last),
+        Effect.catchCause((cause) =>
+          Effect.andThen(Deferred.failCause(this.replayFailure, cause), Effect.never)
+        )
       )
     }
     if (applied.index >= this.openedAt) this.replayed.openUnsafe()
@@ -521,7 +523,7 @@ export const open = Effect.fnUntraced(function* (options: Options, applied: LogI
     groupId: options.groupId,
     head,
     applied
-  })
+  }).pipe(LeaderReads.orFenced(shared, own, head.last))
   const stored = yield* retryWhileUnavailable(shared, shared.records)
   // With the hard state of a newer leader, Raft would campaign in a higher term, and take the lead back.
   if (storedTermOf(options.groupId, stored) >= own.term) {

@@ -65,6 +65,14 @@ export const survey = Effect.fnUntraced(function* (
   return cache
 })
 
+/** Only a newer leader can trim the entries that an opening needs, so this reports the lost lead instead. */
+export const orFenced =
+  (shared: SharedLog["Service"], own: Lead, last: Position.Position) =>
+  <A>(read: Effect.Effect<A, ReadFailure>): Effect.Effect<A, ReadFailure> =>
+    Effect.tapErrorTag(read, "SharedLogTrimmed", () =>
+      retryWhileUnavailable(shared, shared.confirm(own, last))
+    )
+
 export const recordsOf = (groupId: GroupId, { entries }: Page): ReadonlyArray<Buffer> =>
   entries.map((entry) => EntryRecord.encode(groupId, entry))
 

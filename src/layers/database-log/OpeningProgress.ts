@@ -3,8 +3,10 @@
  *
  * Proof: `test/layers/database-log/Opening.test.ts`.
  */
+
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
+import { SharedLogUnavailable } from "../../domain/database-log/Errors.ts"
 import { mebibyte } from "../../domain/Limits.ts"
 import type { SharedLog } from "../../services/database-log/SharedLog.ts"
 
@@ -21,8 +23,13 @@ const reportMillis = 10_000
 
 export function make(shared: Log): OpeningProgress {
   let step = "waiting for the cache or the database"
+  const noteOutage = <A, E extends Error>(call: Effect.Effect<A, E>): Effect.Effect<A, E> =>
+    Effect.mapError(call, (failure) => {
+      if (failure instanceof SharedLogUnavailable) step = "waiting for the database"
+      return failure
+    })
   const read: Log["read"] = (reading) =>
-    Effect.map(shared.read(reading), (page) => {
+    Effect.map(noteOutage(shared.read(reading)), (page) => {
       step = `replaying the entries after ${reading.after.index}, up to ${page.head.last.index}`
       return page
     })
@@ -30,7 +37,7 @@ export function make(shared: Log): OpeningProgress {
   const outline: Log["outline"] =
     outlineAfter &&
     ((after) =>
-      Effect.map(outlineAfter(after), (page) => {
+      Effect.map(noteOutage(outlineAfter(after)), (page) => {
         step = `listing the entries after ${after.index}, up to ${page.head.last.index}`
         return page
       }))

@@ -157,14 +157,14 @@ describe.each(seeds)("at each page of an opening, with seed %i,", (seed) => {
     }))
 
   it.each([
-    ["takes the lead", Effect.void, /^SharedLogFenced$/],
-    ["trims the log", compactAll, /^SharedLog(Fenced|Trimmed)$/]
-  ])("the opening fails if a second opener %s", (_, work, tags) =>
+    ["takes the lead", Effect.void],
+    ["trims the log", compactAll]
+  ])("the opening fails if a second opener %s", (_, work) =>
     atEachPage(seed, function* (service, stop) {
       const failure = yield* startProgram(service, stop)
       const second = yield* service.holder()
       yield* Effect.provideContext(work, second.node)
-      expect(yield* failure).toMatch(tags)
+      expect(yield* failure).toBe("SharedLogFenced")
       yield* expectWhole(second)
       yield* second.stop
     })
@@ -271,6 +271,19 @@ it("an instance logs each step of a long opening, and stops that once it serves"
     )
     yield* pass(30)
     expect(progress()).toBe(text)
+  }))
+
+it("the progress of an opening names an outage of the database", () =>
+  simulate(1, function* (service) {
+    yield* fill(service, { hasSnapshot: false })
+    const outage = yield* Effect.cached(Effect.sync(() => service.database.fallSilent()))
+    service.wrapLog = (log) => ({ ...paged(log, 3, outage), patienceMillis: 60_000 })
+    const { lines } = yield* service.start()
+    yield* pass(25)
+    expect(lines.all.map(({ message }) => message)).toContain(
+      "still opening the log: waiting for the database"
+    )
+    service.database.answerAgain()
   }))
 
 it("an opening that reads the records of a second opener fails, and does not take the lead back", () =>
