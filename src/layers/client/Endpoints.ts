@@ -54,6 +54,14 @@ export interface Options {
 /** The retry rules from `Operations` that this module implements. `Idempotent` implements `untilKnown`. */
 export type Repeat = Exclude<Operations.Repeat, "untilKnown">
 
+export interface CallOptions {
+  /**
+   * If the node goes silent, the request is also sent to the next node that responds, and the first answer
+   * counts. Only for a small request that is safe to repeat.
+   */
+  readonly isUrgent?: boolean
+}
+
 /** The transport failures that any call can have. A call can also fail with an error from the node. */
 export type CallFailure = Connection.CallFailure | EndpointUnreachable
 
@@ -268,6 +276,38 @@ const makeConnections = Effect.fnUntraced(function* (
   }
 })
 
+/**
+ * Waits until the node of `connection` has stopped responding, and `connected` has found another node. A node
+ * that only waits for an election still answers pings, so a new leader does not get each request twice.
+ */
+const awaitReplacement = Effect.fnUntraced(function* (
+  connection: Connection.RpcConnection,
+  connected: Effect.Effect<Connection.RpcConnection, EndpointUnreachable>
+): Effect.fn.Return<void> {
+  for (;;) {
+    yield* Effect.sleep(patienceMillis)
+    if (connection.isAnswering()) continue
+    if ((yield* Effect.orElseSucceed(connected, () => connection)) !== connection) return
+  }
+})
+
+/** Starts `second` beside `first` once it is `due`. From then on, only a success of `first` counts. */
+const withSecond = <A, E, R>(
+  first: Effect.Effect<A, E, R>,
+  due: Effect.Effect<void>,
+  second: Effect.Effect<A, E, R>
+): Effect.Effect<A, E, R> =>
+  Effect.suspend(() => {
+    let hasSecond = false
+    return Effect.raceFirst(
+      Effect.catch(first, (failure) => (hasSecond ? Effect.never : Effect.fail(failure))),
+      Effect.flatMap(due, () => {
+        hasSecond = true
+        return second
+      })
+    )
+  })
+
 function combineFailures(failures: ReadonlyArray<EndpointUnreachable>): EndpointUnreachable {
   const [first, ...others] = failures
   invariant(first !== undefined, "a client has at least one endpoint")
@@ -373,8 +413,9 @@ export const make = Effect.fnUntraced(function* (
     failure instanceof ConnectionLost && scope.state._tag === "Closed" ? closedUnanswered : failure
   const once = <A, E, R>(
     repeat: Repeat,
-    call: (rpc: Connection.Rpc) => Effect.Effect<A, E | RpcClientError, R>
-  ) =>
+    call: (rpc: Connection.Rpc) => Effect.Effect<A, E | RpcClientError, R>,
+    { isUrgent = false }: CallOptions = {}
+  ): Effect.Effect<A, Exclude<E, RpcClientError> | CallFailure, R> =>
     Effect.flatMap(connected, (connection) => {
       const answer = Effect.mapError(connection.ask(call), withTrueCause)
       if (hasOneNode) return answer
@@ -383,15 +424,19 @@ export const make = Effect.fnUntraced(function* (
       // write, so keep waiting for the answer.
       const response =
         repeat === "ifNotProposed" ? answer : Effect.raceFirst(answer, connection.silence)
-      return Effect.tapError(response, (failure) =>
+      const first = Effect.tapError(response, (failure) =>
         isNodeFailure(failure as Failure) ? leave(connection) : Effect.void
       )
+      return isUrgent
+        ? withSecond(first, awaitReplacement(connection, connected), once(repeat, call))
+        : first
     })
   const ask = <A, E, R>(
     repeat: Repeat,
-    call: (rpc: Connection.Rpc) => Effect.Effect<A, E | RpcClientError, R>
+    call: (rpc: Connection.Rpc) => Effect.Effect<A, E | RpcClientError, R>,
+    callOptions?: CallOptions
   ): Effect.Effect<A, Exclude<E, RpcClientError> | CallFailure, R> => {
-    const attempt = once(repeat, call)
+    const attempt = once(repeat, call, callOptions)
     if (hasOneNode || repeat === "never") return attempt
     return Effect.flatMap(RetrySchedule.until(deadlineMillis), (schedule) =>
       Effect.retry(attempt, {

@@ -1,7 +1,7 @@
 /**
  * Implements the `Leases` service for a remote client (SPEC §23). Every call is safe to retry.
  *
- * Proof: `test/e2e/Leases.test.ts`.
+ * Proof: `test/layers/client/LeasesClient.test.ts`, `test/e2e/Leases.test.ts`.
  */
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
@@ -16,6 +16,10 @@ import * as Idempotent from "./Idempotent.ts"
 const make = Effect.gen(function* () {
   const { deadlineMillis, way } = yield* ClientTransport
   const call = Calls.make(way)
+  // An ordinary call stays with a silent node for 4 s, which is all the time that a lock may have left.
+  const urgentCall = Calls.make({
+    ask: (repeat, send) => way.ask(repeat, send, { isUrgent: true })
+  })
   const untilKnown = <A, E extends { readonly _tag: string; readonly message: string }>(
     request: Effect.Effect<A, E>
   ) => Effect.mapError(Idempotent.ask(request, { deadlineMillis }), ClientFailure.ofWrite)
@@ -27,7 +31,7 @@ const make = Effect.gen(function* () {
       const millis = typeof ttlMillis === "number" ? ttlMillis : Number.NaN
       return Effect.fail(new LeaseTimeOutOfRange({ ttlMillis: millis, millisMin, millisMax }))
     },
-    keepAlive: (leaseId) => untilKnown(call("LeaseKeepAlive", { leaseId })),
+    keepAlive: (leaseId) => untilKnown(urgentCall("LeaseKeepAlive", { leaseId })),
     revoke: (leaseId) => untilKnown(call("LeaseRevoke", { leaseId })),
     list: untilKnown(call("LeaseList"))
   })

@@ -1,0 +1,119 @@
+/** SPEC §23: one silent node costs a holder no lease, and an election causes no extra renewals. */
+import { expect, it } from "@effect/vitest"
+import * as Clock from "effect/Clock"
+import * as Effect from "effect/Effect"
+import * as Layer from "effect/Layer"
+import * as TestClock from "effect/testing/TestClock"
+import { ConnectionLost } from "../../../src/domain/api/Errors.ts"
+import { LeaseUnknown } from "../../../src/domain/lease/Errors.ts"
+import { ClientTransport } from "../../../src/layers/client/ClientTransport.ts"
+import * as Endpoints from "../../../src/layers/client/Endpoints.ts"
+import * as LeasesClient from "../../../src/layers/client/LeasesClient.ts"
+import * as HeldLease from "../../../src/layers/locks/HeldLease.ts"
+import * as Connection from "../../../src/layers/wire/Connection.ts"
+import { Leases } from "../../../src/services/requests/Leases.ts"
+import { start } from "../../support/Fibers.ts"
+
+/** The defaults of `sealog lock`: the second renewal leaves at 2 s, and must be answered before 6 s. */
+const times = { ttlMillis: 10_000, graceMillis: 4_000 }
+const leaseId = HeldLease.drawId()
+
+interface Script {
+  /** The node answers nothing during this time, not even a ping. */
+  readonly silence?: { readonly from: number; readonly until?: number }
+  readonly renew?: Effect.Effect<void, LeaseUnknown>
+}
+
+/** Holds up its caller during this time. */
+const pauseDuring = ({ from, until = Infinity }: NonNullable<Script["silence"]>) =>
+  Effect.flatMap(Clock.currentTimeMillis, (now) =>
+    now >= from && now < until ? Effect.sleep(until - now) : Effect.void
+  )
+
+/** A client of one scripted node for each script. It begins at the first node. */
+const clientOf = Effect.fnUntraced(function* (...scripts: ReadonlyArray<Script>) {
+  const clock = yield* Clock.Clock
+  const renewalCounts = scripts.map(() => 0)
+  const open = (endpoint: string) => {
+    const at = Number(endpoint.split(":")[1]) - 1
+    const { renew = Effect.void, silence = { from: Infinity } } = scripts[at]!
+    const answers = pauseDuring(silence)
+    const silentMillis = () => {
+      const now = clock.currentTimeMillisUnsafe()
+      return now < (silence.until ?? Infinity) ? now - silence.from : 0
+    }
+    const rpc = {
+      LeaseGrant: Effect.succeed,
+      LeaseRevoke: () => Effect.succeed({ wasThere: true }),
+      LeaseKeepAlive: () => {
+        renewalCounts[at]! += 1
+        return Effect.as(Effect.andThen(renew, answers), { ttlMillis: times.ttlMillis })
+      }
+    } as unknown as Connection.Rpc
+    return Effect.succeed<Connection.RpcConnection>({
+      endpoint,
+      ask: (call) => Connection.answered(endpoint, call(rpc)),
+      isAnswering: () => silentMillis() < 1_000,
+      answers,
+      silence: Effect.andThen(
+        Effect.repeat(Effect.sleep(1_000), { until: () => silentMillis() >= 4_000 }),
+        Effect.fail(new ConnectionLost({ endpoint, cause: "the connection went silent" }))
+      ),
+      isOpen: () => true,
+      ended: Effect.never
+    })
+  }
+  const targets = scripts.map((_, at) => ({ host: "node", port: at + 1 }))
+  const way = yield* Endpoints.make(targets, { open })
+  const transport = Layer.succeed(ClientTransport, { way, deadlineMillis: 30_000 })
+  const leases = yield* Effect.provide(Leases, Layer.provide(LeasesClient.layer, transport))
+  return { leases, renewalCounts }
+})
+
+const election = pauseDuring({ from: 2_000, until: 5_500 })
+
+it.effect.each<[string, Script, Script]>([
+  ["a follower that goes silent as a renewal leaves", { silence: { from: 2_000 } }, {}],
+  ["a leader that goes silent", { silence: { from: 2_000 } }, { renew: election }],
+  [
+    "a node that goes silent while a renewal waits",
+    { silence: { from: 3_300 }, renew: election },
+    {}
+  ]
+])("a holder keeps its lease if it renews through %s", ([, first, other]) =>
+  Effect.gen(function* () {
+    const { leases } = yield* clientOf(first, other, other)
+    const held = yield* Effect.provideService(HeldLease.make(times), Leases, leases)
+    yield* TestClock.adjust(20_000)
+    expect(held.isLost()).toBe(false)
+  })
+)
+
+const slow: Script = { renew: Effect.sleep(6_000) }
+const dead: Script = { ...slow, silence: { from: 1 } }
+const paused: Script = { renew: Effect.sleep(10), silence: { from: 1, until: 3_000 } }
+
+it.effect.each<[string, ReadonlyArray<Script>, ReadonlyArray<number>]>([
+  ["is sent once while its node answers pings", [slow, {}], [1, 0]],
+  ["is sent once if no other node responds", [paused, dead], [1, 0]],
+  ["is sent once by a client of one node", [paused], [1]],
+  ["is repeated once, even if the next node is slow", [dead, slow, {}], [1, 1, 0]],
+  ["accepts a late answer of the first node", [paused, { renew: Effect.never }], [1, 1]]
+])("a renewal %s", ([, scripts, counts]) =>
+  Effect.gen(function* () {
+    const { leases, renewalCounts } = yield* clientOf(...scripts)
+    const renewal = yield* start(leases.keepAlive(leaseId))
+    yield* TestClock.adjust(20_000)
+    expect(renewal.pollUnsafe()).toMatchObject({ _tag: "Success" })
+    expect(renewalCounts).toEqual(counts)
+  })
+)
+
+it.effect("a repeated renewal reports an ended lease without waiting for the silent node", () =>
+  Effect.gen(function* () {
+    const { leases } = yield* clientOf(dead, { renew: Effect.fail(new LeaseUnknown({ leaseId })) })
+    const renewal = yield* start(Effect.flip(leases.keepAlive(leaseId)))
+    yield* TestClock.adjust(3_000)
+    expect(renewal.pollUnsafe()).toMatchObject({ value: { _tag: "LeaseUnknown" } })
+  })
+)
