@@ -7,14 +7,15 @@ import * as Effect from "effect/Effect"
 import { answered } from "../../scripts/processes/Asking.ts"
 import * as NodeProcess from "../../scripts/processes/NodeProcess.ts"
 import * as Process from "../support/ProcessSealog.ts"
+import { skipWithout } from "../support/Programs.ts"
 import * as SharedNode from "../support/SharedNode.ts"
 
 const sharedNode = SharedNode.make(Effect.flatMap(Process.fresh, Process.serve))
 
-/** Returns whether the process is running. A zombie does not count. */
+/** Returns whether the process is running. A zombie counts only if it has other threads (`l`). */
 const isRunning = (pid: number) => {
   const { stdout } = spawnSync("ps", ["-o", "stat=", "-p", `${pid}`], { encoding: "utf8" })
-  return /^[^Z]/.test(stdout.trim())
+  return /^[^Z]|l/.test(stdout.trim())
 }
 
 const hasEnded = (pid: number) => answered(Effect.sync(() => (isRunning(pid) ? undefined : true)))
@@ -30,6 +31,17 @@ processes.spawn = (name, ...rest) => {
   return child
 }
 syncBuiltinESMExports()`
+
+/** A Python program whose first thread ends, while a second thread keeps running. */
+const endFirstThread = `
+import ctypes, os, threading, time
+def work():
+    while ") Z " not in open("/proc/self/stat").read(): time.sleep(0.01)
+    os.write(2, b"alone\\n")
+    os.closerange(1, 3)
+    time.sleep(600)
+threading.Thread(target=work).start()
+ctypes.CDLL(None).pthread_exit(None)`
 
 interface Options extends NodeProcess.Launch {
   /** Builds the locked shell command from the command that starts the child shell. */
@@ -108,6 +120,25 @@ describe("a subprocess of the command that `sealog lock` runs", () => {
         yield* hasEnded(pid)
       }).pipe(Effect.scoped)
   )
+
+  describe.each([
+    ["is running", (job: string) => `${job}; echo over`],
+    ["has exited", (job: string) => `(${job} &); ${forever}`]
+  ])("whose parent %s", (_what, around) => {
+    it.live("ends with `sealog`, even if its first thread has ended", (context) =>
+      Effect.gen(function* () {
+        if (process.platform !== "linux") return context.skip("the program reads /proc")
+        skipWithout("python3")
+        const environment = { PROGRAM: endFirstThread }
+        const { lock, pid } = yield* locked('exec python3 -c "$PROGRAM"', { around, environment })
+        yield* lock.said(/alone/)
+        assert.isTrue(isRunning(pid))
+        lock.kill("SIGTERM")
+        yield* lock.end
+        assert.isFalse(isRunning(pid))
+      }).pipe(Effect.scoped)
+    )
+  })
 
   it.live("ends with `sealog`, even if it has cleared its environment variables", () =>
     Effect.gen(function* () {

@@ -47,8 +47,18 @@ export function make(): Descendants {
   const rowOf = (pid: number): Row => {
     const stat = read(pid, "stat")
     const fields = stat.slice(stat.lastIndexOf(")") + 2).split(" ")
-    return { pid, parent: Number(fields[1]), start: Number(fields[19] ?? 0), state: fields[0]! }
+    // The state is that of the first thread, which can end while other threads keep running.
+    const threadCount = Number(fields[17])
+    const state = threadCount > 1 ? "R" : fields[0]!
+    return { pid, parent: Number(fields[1]), start: Number(fields[19] ?? 0), state }
   }
+  /** A thread that has ended shows no environment, so this reads the first thread that does. */
+  const environmentOf = (pid: number): string =>
+    read(pid, "environ") ||
+    (attempt(() => fs.readdirSync(`/proc/${pid}/task`)) ?? []).reduce(
+      (environment, thread) => environment || read(pid, `task/${thread}/environ`),
+      ""
+    )
   const fromProc = () => fs.readdirSync("/proc").map(Number).filter(Boolean).map(rowOf)
   const fromPs = () =>
     execFileSync("ps", ["-A", "-o", "pid=", "-o", "ppid=", "-o", "stat="], { stdio: "pipe" })
@@ -75,7 +85,7 @@ export function make(): Descendants {
       const isKnown = ({ pid, start }: Row) =>
         pid in family.starts && (start === 0 || start === family.starts[pid])
       const hasToken = ({ pid, start }: Row) =>
-        start > 0 && start >= family.since && read(pid, "environ").includes(family.token)
+        start > 0 && start >= family.since && environmentOf(pid).includes(family.token)
       const members = new Set(rows.filter((row) => isKnown(row) || hasToken(row)))
       const children = Map.groupBy(rows, ({ parent }) => parent)
       for (const { pid } of members) for (const child of children.get(pid) ?? []) members.add(child)
