@@ -246,9 +246,9 @@ describe("the npm package", () => {
     expect(Consumer.examplesIn(consumer).toSorted()).toEqual(Object.keys(Consumer.examples))
   })
 
-  it("documents the output of every program in docs/embed, except the program that needs several machines", () => {
+  it("documents the output of every program in docs/embed, except the program that needs several machines and the function that KvValuesChanges.test.ts runs", () => {
     expect(pagePrograms).toHaveLength(page.match(/^```ts/gm)!.length)
-    expect(printing).toHaveLength(pagePrograms.length - 1)
+    expect(printing).toHaveLength(pagePrograms.length - 2)
     expect(clients).toHaveLength(5)
   })
 

@@ -172,6 +172,22 @@ it.effect.each([
     }).pipe(Effect.provide(quietNode()))
 )
 
+it.effect.each([
+  ["from", "0"],
+  ["until", "secret"]
+] as const)(
+  "KvValues.deleteRange warns every time that `%s` lies outside `prefix`",
+  ([name, bound]) =>
+    Effect.gen(function* () {
+      const view = yield* filledView
+      const prune = (prefix: string, bound: string) =>
+        warningsOf(KvValues.deleteRange(view, { prefix, [name]: bound }))
+      for (const prefix of ["1", "2"])
+        expect(yield* prune(prefix, bound)).toEqual([expect.stringContaining(`\`${name}\``)])
+      expect(yield* prune("3", "35")).toEqual([])
+    }).pipe(Effect.provide(quietNode()))
+)
+
 it.effect.each(["page", "count"] as const)(
   "KvValues.%s warns once of a repeated prefix that ends in a separator, for at most 64 prefixes",
   (name) =>

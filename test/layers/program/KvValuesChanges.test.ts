@@ -1,9 +1,15 @@
 /** `KvValues.changes` follows its list without a gap or a repetition, even if writes come between pages. */
+import { symlinkSync, writeFileSync } from "node:fs"
+import { join } from "node:path"
 import { describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
+import * as Queue from "effect/Queue"
 import * as Schema from "effect/Schema"
 import * as Stream from "effect/Stream"
+import * as TestClock from "effect/testing/TestClock"
+import * as TemporaryDirectory from "../../../scripts/processes/TemporaryDirectory.ts"
 import { KvStore, KvValues } from "../../../src/index.ts"
+import * as Manual from "../../support/Manual.ts"
 import { quietNode } from "../../support/QuietNode.ts"
 import { seededNumbers } from "../../support/SeededNumbers.ts"
 
@@ -68,3 +74,38 @@ describe("the `changes` stream of KvValues", () => {
       }).pipe(Effect.provide(quietNode()))
   )
 })
+
+type Copy = ReadonlyMap<string, number>
+interface Recipe {
+  readonly follow: (view: object, publish: (copy: Copy) => void) => Effect.Effect<void>
+}
+
+it.effect("the manual's copy of a view drops a key that was deleted between two runs", () =>
+  Effect.gen(function* () {
+    const folder = yield* TemporaryDirectory.make("recipe")
+    const path = join(folder, "follow.mts")
+    symlinkSync(join(import.meta.dirname, "../../../node_modules"), join(folder, "node_modules"))
+    writeFileSync(path, Manual.blocksOf("embed/values", "Following changes")[0]!)
+    const { follow } = yield* Effect.promise((): Promise<Recipe> => import(path))
+    const view = yield* counters
+    for (const key of "abc") yield* view.put(key, 1)
+    const outages = yield* Queue.make<void>()
+    const outage = Effect.andThen(Queue.offer(outages, undefined), Effect.fail("outage"))
+    // Each run fails after its first deletion.
+    const changes = () =>
+      view.changes().pipe(
+        Stream.takeUntil(({ _tag }) => _tag === "Delete"),
+        Stream.concat(Stream.fromEffect(outage))
+      )
+    const copies = yield* Queue.make<Copy>()
+    yield* Effect.forkScoped(follow({ changes }, (copy) => Queue.offerUnsafe(copies, copy)))
+    const first = yield* Queue.take(copies)
+    yield* view.put("c", 2)
+    yield* view.delete("a")
+    yield* Queue.take(outages)
+    yield* view.delete("b")
+    yield* TestClock.adjust("1 second")
+    const second = yield* Queue.take(copies)
+    expect([first, second].map(Object.fromEntries)).toEqual([{ b: 1, c: 2 }, { c: 2 }])
+  }).pipe(Effect.scoped, Effect.provide(quietNode()))
+)

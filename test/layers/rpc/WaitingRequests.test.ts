@@ -100,7 +100,10 @@ describe("client requests at a busy node", () => {
       assert.instanceOf(yield* Effect.flip(client.get("d")), TooManyProposals)
       const rejection = yield* Effect.flip(client.statusSurvey)
       assert.strictEqual(rejection._tag, "RequestDied")
-      assert.match(rejection.message, /too many requests are waiting \(3 proposals/)
+      assert.match(
+        rejection.message,
+        /too many requests are waiting \(3 proposals.*concurrency: 256/
+      )
       // A new client's liveness check is still answered.
       yield* PlainClient.connect(at)
       yield* Deferred.succeed(gate, undefined)
