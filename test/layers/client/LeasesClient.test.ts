@@ -83,9 +83,14 @@ it.effect.each<[string, Script, Script]>([
 ])("a holder keeps its lease if it renews through %s", ([, first, other]) =>
   Effect.gen(function* () {
     const { leases } = yield* clientOf(first, other, other)
-    const held = yield* Effect.provideService(HeldLease.make(times), Leases, leases)
-    yield* TestClock.adjust(20_000)
-    expect(held.isLost()).toBe(false)
+    const isLost = yield* HeldLease.make(times).pipe(
+      Effect.flatMap((held) => Effect.delay(Effect.sync(held.isLost), 20_000)),
+      Effect.scoped,
+      Effect.provideService(Leases, leases),
+      start
+    )
+    yield* TestClock.adjust(30_000)
+    expect(isLost.pollUnsafe()).toMatchObject({ value: false })
   })
 )
 
