@@ -30,6 +30,8 @@ describe("the audit of the state file for leftover plaintext", () => {
     ["holdsClear", { clearCount: 1 }],
     ["notWrittenAnew", { writtenAnew: undefined }],
     ["lastClearUnknown", { cleanSince: undefined }],
+    ["notWrittenAnew", { isSealedFromStart: true, mayKeepNames: true, writtenAnew: undefined }],
+    ["writtenAnewTooEarly", { mayKeepNames: true }],
     ["writtenAnewTooEarly", { writtenAnew: at(49) }]
   ] as const)(
     "reports that the file may hold plaintext if one condition for a clean file fails: reason %s",

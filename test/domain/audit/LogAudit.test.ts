@@ -120,6 +120,26 @@ describe("an encryption audit of the Raft log", () => {
     })
   })
 
+  it("counts a request, a batch and an entry that is too short as plaintext before the cutover", () => {
+    const short = { ...entry(3, clear), data: Buffer.from("x") }
+    const log = new Log([entry(1, Buffer.of(0)), entry(2, Buffer.of(1)), short])
+    expect(runAudit(new LogAudit(log, stateOf({ cutover: 3, applied: 3 }))).clearCount).toBe(3)
+  })
+
+  it("accepts an unknown DEK in an entry that is not applied yet, but not a missing DEK", () => {
+    const log = new Log([entry(1, clear), entry(2, sealed(8)), entry(3, sealed(0))])
+    expect(runAudit(new LogAudit(log, stateOf({ cutover: 1, applied: 1 })))).toMatchObject({
+      unreadableCount: 1,
+      sealed: [{ keyId: 8, count: 1 }]
+    })
+  })
+
+  it("ignores a cutover marker that was applied without effect", () => {
+    const marker = Command.encode({ _tag: "EnableRaftEnvelope", raftKeyId })
+    const log = new Log([entry(1, clear), entry(2, marker), entry(3, sealed(9))])
+    expect(runAudit(new LogAudit(log, stateOf({ cutover: 9, applied: 3 }))).clearCount).toBe(2)
+  })
+
   it("counts every entry of a log that is too large for one read, and counts damaged entries as unreadable", () => {
     const large = Buffer.alloc(100_000, "clear")
     const log = new Log(Array.from({ length: 50 }, (_, at) => entry(at + 1, large)))

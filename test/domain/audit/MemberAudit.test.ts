@@ -16,6 +16,11 @@ it.each([
   [{ values: { ...none, clearCount: 2 } }, [{ what: "values", count: 2 }]],
   [{ results: { ...none, clearCount: 2 } }, [{ what: "results", count: 2 }]],
   [{ results: { ...none, unreadableCount: 1 } }, [{ what: "unreadable", count: 1 }]],
+  [{ entries: { ...none, unreadableCount: 1 } }, [{ what: "unreadable", count: 1 }]],
+  [
+    { names: { ...none, unreadableCount: 1 }, sealsNames: true },
+    [{ what: "unreadable", count: 1 }]
+  ],
   [{ logMayKeep: "notWrittenAnew" }, [{ what: "logFile", reason: "notWrittenAnew" }]],
   [{ stateMayKeep: "lastClearUnknown" }, [{ what: "stateFile", reason: "lastClearUnknown" }]],
   [

@@ -26,6 +26,9 @@ it("an encryption audit of the state counts each value and each stored write res
   put(1_000, Buffer.from("no header"))
   put(1_001, value(true, Buffer.of(1)))
   put(1_002, value(true, sealed(6)))
+  // This value ends a page before the page has its full number of rows.
+  put(1_003, value(false, Buffer.alloc(300_000)))
+  put(1_004, Buffer.concat([HistoryRecord.removal, Buffer.from("not a removal")]))
 
   // Old values count like current values. A removal has no value.
   const old = (revision: number, bytes: Uint8Array) => {
@@ -61,12 +64,13 @@ it("an encryption audit of the state counts each value and each stored write res
     range: (table: keyof typeof tables, range: Parameters<SortedTable["range"]>[0]) =>
       tables[table].range(range)
   } as StateReader
-  const keys = [3, 4, 5].map((id) => ({ id, purpose: "storage" }))
+  const keys = [3, 4, 5, 6].map((id) => ({ id, purpose: id === 6 ? "raft" : "storage" }))
   const audit = new StateAudit(reader, { groupId, sidecar: { keys } as never })
   while (!audit.isComplete) audit.next()
+  expect(audit.valueRowCount).toBe(908)
   expect(audit.values.count).toEqual({
-    clearCount: 601,
-    unreadableCount: 3,
+    clearCount: 602,
+    unreadableCount: 4,
     sealed: [
       { keyId: 3, count: 150 },
       { keyId: 4, count: 151 }

@@ -8,10 +8,15 @@ import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Logger from "effect/Logger"
 import * as DiskScan from "../../../scripts/processes/DiskScan.ts"
+import * as RewriteRecord from "../../../src/domain/apply/RewriteRecord.ts"
 import type { LogIndex, NodeName, StateGeneration } from "../../../src/domain/Ids.ts"
 import * as Level from "../../../src/domain/level/Level.ts"
+import type { SessionId } from "../../../src/domain/log/Request.ts"
+import type { StoredReader } from "../../../src/domain/names/StoredRows.ts"
+import * as SessionRecord from "../../../src/domain/session/SessionRecord.ts"
 import type { StateReader } from "../../../src/domain/state/StateTransaction.ts"
 import * as AuditLive from "../../../src/layers/cleanup/AuditLive.ts"
+import { groupId } from "../../../src/layers/node/Node.ts"
 import { MemoryDisk } from "../../../src/layers/storage/MemoryDisk.ts"
 import { Audit } from "../../../src/services/cleanup/Audit.ts"
 import { Purger } from "../../../src/services/cleanup/Purger.ts"
@@ -84,8 +89,9 @@ const ofNewFiles = <A, E, R>(effect: Effect.Effect<A, E, R>) => {
   )
 }
 
-/** Lets the audit read the rows of the history through `change`. */
-const withHistory = (
+/** Lets the audit read the rows of one table through `change`. */
+const withTable = (
+  name: string,
   change: (rows: ReturnType<StateReader["range"]>) => ReturnType<StateReader["range"]>
 ) =>
   Effect.updateService(audit, StateStore, (store) => ({
@@ -95,10 +101,53 @@ const withHistory = (
       reader: {
         get: (table, key) => reader.get(table, key),
         range: (table, options) =>
-          table === "history" ? change(reader.range(table, options)) : reader.range(table, options)
+          table === name ? change(reader.range(table, options)) : reader.range(table, options)
       } satisfies StateReader
     }))
   }))
+
+const withRewrite = (rewrite: RewriteRecord.Resealing) => {
+  const value = RewriteRecord.encode(groupId, rewrite)
+  return withTable("sidecar", (rows) =>
+    rows.map((row) => (Buffer.compare(row.key, RewriteRecord.key) === 0 ? { ...row, value } : row))
+  )
+}
+
+type Rows = ReturnType<StoredReader["range"]>
+
+/** Lets the audit read the first page of each stored table through `change`. */
+const withRows = (change: (table: string, rows: Rows) => Rows) =>
+  Effect.updateService(audit, StateStore, (store) => ({
+    ...store,
+    snapshot: Effect.map(store.snapshot, ({ stored, ...view }) => ({
+      ...view,
+      stored: {
+        get: (table, key) => stored.get(table, key),
+        range: (table, options) => {
+          const rows = stored.range(table, options)
+          return options.from === undefined ? change(table, rows) : rows
+        }
+      } satisfies StoredReader
+    }))
+  }))
+
+const withDamagedResult = withRows((table, rows) => {
+  const key = SessionRecord.resultKey({ sessionId: "f".repeat(32) as SessionId, sequence: 1 })
+  return table === "sessions" ? [...rows, { key, value: Buffer.from("damaged") }] : rows
+})
+
+/** Audits a state file that was scrubbed at `before`, and at `during` once the audit has read a row. */
+const scrubbedAt = (before: number, during = before) => {
+  let index = before
+  const read = withRows((_, rows) => {
+    index = during
+    return rows
+  })
+  return Effect.updateService(read, StateStore, (store) => ({
+    ...store,
+    writtenAnew: () => index as LogIndex
+  }))
+}
 
 describe("the audit of a member", () => {
   it.effect("counts what a database or a begun move may hold as part of the log", () =>
@@ -130,6 +179,11 @@ describe("the audit of a member", () => {
         "holdsClear"
       ])
       expect((yield* auditOf(clean)).logMayKeep).toBe("notWrittenAnew")
+      const early = Effect.updateService(auditOf(clean), RaftLogStore, (log) => ({
+        ...log,
+        writtenAnew: () => cutoverIndex
+      }))
+      expect((yield* early).logMayKeep).toBe("writtenAnewTooEarly")
       expect(
         Object.keys(yield* audit).filter((key) => ["begunMove", "database", "oldest"].includes(key))
       ).toEqual([])
@@ -154,14 +208,38 @@ describe("the audit of a member", () => {
       })
   )
 
+  it.effect(
+    "passes a state file only if a scrub began after the rewrite and ended before the audit",
+    () =>
+      Effect.gen(function* () {
+        const { at, cluster, leader } = yield* elected({ level: Level.sealedNames - 1 })
+        const reasonOf = (read: typeof audit) =>
+          Effect.map(inTime(cluster.on(leader, ofNewFiles(read))), (found) => found.stateMayKeep)
+        expect(yield* reasonOf(audit)).toBe("notEncrypted")
+        yield* inTime(at(leader, Effect.andThen(put("k", "in clear"), enableStorage)))
+        yield* inTime(at(leader, cutOver))
+        expect(yield* reasonOf(audit)).toBe("holdsClear")
+        yield* inTime(Context.get(cluster.services(leader), EncryptionAdmin).rewrite)
+        yield* until(() => Boolean(cluster.applier(leader).resealing?.endedIndex))
+        const rewrite = cluster.applier(leader).resealing!
+        const { clearUntil } = rewrite
+        expect(yield* reasonOf(scrubbedAt(clearUntil))).toBeUndefined()
+        expect(yield* reasonOf(scrubbedAt(clearUntil - 1))).toBe("writtenAnewTooEarly")
+        expect(yield* reasonOf(scrubbedAt(clearUntil - 1, clearUntil))).toBe("writtenAnewTooEarly")
+        const running = { ...rewrite, endedIndex: 0 as LogIndex, clearUntil: 0 as LogIndex }
+        expect(yield* reasonOf(withRewrite(running))).toBe("lastClearUnknown")
+        expect(yield* reasonOf(withDamagedResult)).toBe("holdsClear")
+      })
+  )
+
   it.effect("reports the oldest revision of the history during a purge", () =>
     Effect.gen(function* () {
       const { cluster, leader } = yield* encrypted(Level.purge)
       yield* inTime(Context.get(cluster.services(leader), Purger).begin(60_000))
       const audits = [
         audit,
-        withHistory(() => []),
-        withHistory((rows) => rows.map((row) => ({ ...row, damage: "head" })))
+        withTable("history", () => []),
+        withTable("history", (rows) => rows.map((row) => ({ ...row, damage: "head" })))
       ]
       const found = yield* inTime(cluster.on(leader, Effect.all(audits)))
       expect(found.map(({ oldest }) => oldest && (oldest.historyRevision ?? "none"))).toEqual([

@@ -102,6 +102,7 @@ for (const [name, make] of [
                   [...received.state.members.byId.values()].map(({ nodeName }) => nodeName)
                 ).toEqual(["n1", "n2", "n3"])
                 yield* SnapshotInstall.install(received)
+                expect((yield* StateStore).writtenAnew(), "the audit relies on it").toBe(9)
                 expect(contentOf((yield* StateStore).reader)).toEqual(before)
               })
             )

@@ -1,5 +1,6 @@
 /** With the option `sealing`, the operator of the database reads no key names and cannot force plaintext. */
 import { assert, describe, it } from "@effect/vitest"
+import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Option from "effect/Option"
@@ -361,6 +362,33 @@ describe("the audit of a log in a database", () => {
       count
     )
     assert.strictEqual(yield* Effect.provide(clearCount, database.open(options)), count)
+  })
+
+  scenario("counts the last entry, even if it is alone on its page", function* (database) {
+    const writes = Effect.replicateEffect(put(name, "x".repeat(600_000)), 2)
+    const node = database.open(options)
+    assert.strictEqual(yield* Effect.provide(Effect.andThen(writes, clearCount), node), 2)
+  })
+
+  scenario("reports a begun move while the database does not answer", function* (database) {
+    const directory = yield* TemporaryDirectory.make("audit")
+    const shared = logOf(database)
+    const down = yield* Deferred.make<void>()
+    const failing = Layer.succeed(SharedLog, {
+      ...shared,
+      records: Effect.flatMap(Deferred.isDone(down), (isDown) =>
+        isDown ? outage : shared.records
+      ),
+      saveSnapshot: () => Effect.andThen(Deferred.succeed(down, undefined), Effect.never)
+    })
+    const node = MovableNode.layerKv({ ...options, directory, nodeName: NodeName.make("n1") })
+    const member = yield* write.pipe(
+      Effect.andThen(Effect.forkChild(move)),
+      Effect.andThen(Deferred.await(down)),
+      Effect.andThen(audit),
+      Effect.provide(Layer.provide(node, [failing, kek()]))
+    )
+    assert.strictEqual(member.audit?.begunMove, "unanswered")
   })
 
   scenario("counts each entry once, before, during and after a move", function* (database) {

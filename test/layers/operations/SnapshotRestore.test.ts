@@ -15,6 +15,9 @@ import {
   runProcedure,
   Sealog
 } from "../../../src/index.ts"
+import { RaftLogStore } from "../../../src/services/storage/RaftLogStore.ts"
+import { StateStore } from "../../../src/services/storage/StateStore.ts"
+import { lmdbNode } from "../../support/LmdbNode.ts"
 import { kekValue } from "../../support/MemoryNode.ts"
 import { temporaryDirectory } from "../../support/ProcessSealog.ts"
 import { servedNode } from "../../support/ServedNode.ts"
@@ -56,6 +59,17 @@ describe("restoreSnapshot", () => {
         }).pipe(Effect.provide(Sealog.layerKv({ directory: options.directory, nodeName })))
         expect(stored && Buffer.from(stored.value)).toEqual(bytes)
       }).pipe(Effect.provide(kek))
+  )
+
+  it.live("records the snapshot's index as the age of the state file, for the audit", () =>
+    Effect.gen(function* () {
+      const { options } = yield* setUp
+      yield* runProcedure(restoreSnapshot(options))
+      yield* Effect.gen(function* () {
+        const { index } = (yield* RaftLogStore).snapshotPointer()
+        expect((yield* StateStore).writtenAnew()).toBe(index)
+      }).pipe(Effect.provide(lmdbNode({ directory: options.directory, nodeName })))
+    }).pipe(Effect.provide(kek))
   )
 
   it.live("leaves nothing behind if it is interrupted, and succeeds when run again", () =>

@@ -1,5 +1,5 @@
 /** SPEC §8, §18: stray files in a node's directory are reported, and the node's own files are not. */
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs"
+import { mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from "node:fs"
 import { tmpdir } from "node:os"
 import { dirname, join } from "node:path"
 import { expect, it } from "@effect/vitest"
@@ -42,8 +42,10 @@ it.live(
       ]) {
         leave(path)
       }
+      symlinkSync("log.old", join(directory, "link"))
       mkdirSync(join(directory, "state/lost+found"))
       expect([...(yield* remains)].sort((a, b) => a.path.localeCompare(b.path))).toEqual([
+        { path: "link", kind: "unknown" },
         { path: "log.old", kind: "unknown" },
         { path: "log.unfinished", kind: "unfinished" },
         { path: "log/lost+found", kind: "unknown" },

@@ -55,6 +55,7 @@ describe("the report of `sealog encryption audit`", () => {
     expect(linesOf(clusterOf(sealed)).at(-1)).toBe("no plaintext is left on any member")
     const lagging = clusterOf(sealed, member("n2", { names, sealsNames: false }))
     expect(isClean(lagging)).toBe(false)
+    expect(isClean(clusterOf(sealed, member("n2"))), "n2 reports no level").toBe(false)
     expect(told(lagging)).toContain("n2: has not applied `upgrade finish` yet")
   })
 

@@ -1,0 +1,55 @@
+/** SPEC §18: the commands and the web page pass on the audit's verdict. */
+import { expect, it } from "@effect/vitest"
+import * as Context from "effect/Context"
+import * as Effect from "effect/Effect"
+import * as Option from "effect/Option"
+import * as Stream from "effect/Stream"
+import * as RpcClientSocket from "../../../../src/layers/client/RpcClientSocket.ts"
+import * as UiEncryption from "../../../../src/layers/http/UiEncryption.ts"
+import { Audit } from "../../../../src/services/cleanup/Audit.ts"
+import * as Process from "../../../support/ProcessSealog.ts"
+import { servedNode, serving } from "../../../support/ServedNode.ts"
+
+const resultOnPage = Effect.fnUntraced(function* (client: RpcClientSocket.Client) {
+  const { runs, start } = yield* UiEncryption.make(client)
+  yield* start
+  const last = yield* Stream.runHead(Stream.filter(runs, (run) => "result" in run))
+  return Option.getOrThrow(last).result
+})
+
+it.live.each([
+  { isClean: true, remains: [], code: 0, sentence: /no plaintext/ },
+  {
+    isClean: false,
+    remains: [{ path: "copy", kind: "unknown" }],
+    code: 1,
+    sentence: /not everything is proven|could not prove/
+  }
+] as const)(
+  "`encryption enable`, `encryption audit` and the web page all report that isClean is $isClean",
+  ({ code, isClean, remains, sentence }) =>
+    Effect.gen(function* () {
+      const { node } = yield* servedNode
+      const { confirmed, read } = Context.get(node, Audit)
+      const audit = { confirmed, read: Effect.map(read, (member) => ({ ...member, remains })) }
+      const { address, endpoint } = yield* serving(Context.add(node, Audit, audit))
+      const run = (...line: ReadonlyArray<string>) =>
+        Process.sealog("encryption", ...line, "--endpoint", address)
+      const text = expect.stringMatching(sentence)
+
+      const enable = yield* run("enable", "--yes", "--json")
+      expect(enable.code, enable.stderr).toBe(code)
+      expect(JSON.parse(enable.stdout)).toMatchObject({ isClean, audit: { isClean } })
+      expect(yield* run("audit")).toMatchObject({ code, stdout: text })
+      const client = yield* RpcClientSocket.connect(endpoint)
+      expect(yield* resultOnPage(client)).toMatchObject({ isClean, text })
+    })
+)
+
+it.live("the web page does not report a clean store if the audit fails", () =>
+  Effect.gen(function* () {
+    const client = yield* RpcClientSocket.connect((yield* servedNode).endpoint)
+    const result = yield* resultOnPage({ ...client, clusterAudit: Effect.die("no audit") })
+    expect(result).toMatchObject({ isClean: false, notes: expect.arrayContaining(["no audit"]) })
+  })
+)
