@@ -1,4 +1,5 @@
 /** With the option `sealing`, the operator of the database reads no key names and cannot force plaintext. */
+
 import { assert, describe, it } from "@effect/vitest"
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
@@ -14,8 +15,12 @@ import { KeyEncryptionKey } from "../../../src/domain/encryption/DataKey.ts"
 import * as SnapshotFile from "../../../src/domain/snapshot/SnapshotFile.ts"
 import { EncryptionAdmin, NodeName } from "../../../src/index.ts"
 import type { StoredLog } from "../../../src/layers/database-log/MemoryDatabase.ts"
+import * as SharedSealingLive from "../../../src/layers/database-log/SharedSealingLive.ts"
+import { take as takeSnapshot } from "../../../src/layers/database-log/Snapshot.ts"
 import * as KekProviderNone from "../../../src/layers/encryption/KekProviderNone.ts"
+import { groupId } from "../../../src/layers/node/Node.ts"
 import { OwnNode } from "../../../src/layers/node/OwnNode.ts"
+import { MemoryDisk } from "../../../src/layers/storage/MemoryDisk.ts"
 import { LevelLimit } from "../../../src/services/administration/LevelLimit.ts"
 import { KeyRetirement } from "../../../src/services/cleanup/KeyRetirement.ts"
 import { SharedLog } from "../../../src/services/database-log/SharedLog.ts"
@@ -27,8 +32,9 @@ import {
   SharedLogMemory,
   SharedNode
 } from "../../../src/shared.ts"
-import { kek } from "../../support/MemoryNode.ts"
-import { cutOver, enableStorage, get, put, status } from "../../support/NodeCalls.ts"
+import * as Fibers from "../../support/Fibers.ts"
+import { kek, memoryNode } from "../../support/MemoryNode.ts"
+import { cutOver, enableStorage, get, put, ready, status } from "../../support/NodeCalls.ts"
 
 const log = "orders"
 const name = "patients/jane-doe"
@@ -236,6 +242,19 @@ describe("a log that was written without the option `sealing`", () => {
       const settings = { ...short.settings, applyBytesMax: 1 }
       yield* database.expect("notCutOver", { ...required, settings })
       assert.isUndefined(database.read(log).snapshot)
+      // A compaction that begins between the replay and the refusal waits.
+      const unchecked = Layer.provideMerge(
+        SharedSealingLive.layer("required"),
+        memoryNode({ disk: new MemoryDisk() })
+      )
+      yield* Effect.gen(function* () {
+        const snapshot = yield* Effect.andThen(
+          ready,
+          Fibers.start(Effect.scoped(takeSnapshot(groupId)))
+        )
+        yield* Fibers.settled
+        assert.isUndefined(snapshot.pollUnsafe())
+      }).pipe(Effect.provide(unchecked))
     }
   )
 
