@@ -3,7 +3,7 @@
  *
  * The next process that opens the log restores the snapshot, and may write it to a directory. So a sealed
  * snapshot is clean only if the state inside it is encrypted too.
- * Proof: `test/layers/node/SharedProcedures.test.ts`.
+ * Proof: `DatabaseAudit.test.ts`, `test/layers/node/SharedProcedures.test.ts`.
  */
 import * as Schema from "effect/Schema"
 import type * as ReplicatedState from "../apply/ReplicatedState.ts"

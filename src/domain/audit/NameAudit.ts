@@ -3,7 +3,7 @@
  *
  * In a plaintext file, every row of `kv`, `history` and `leases` counts as a plaintext name. In a sealed
  * file, the names are in an encrypted B+tree. The audit gets the number of names from the header of each tree
- * node, and decrypts nothing. Proof: `test/contracts/SealedNames.ts`.
+ * node, and decrypts nothing. Proof: `NameAudit.test.ts`, `test/contracts/SealedNames.ts`.
  */
 import type { KeyId } from "../Ids.ts"
 import { headerOf } from "../names/NameKeys.ts"

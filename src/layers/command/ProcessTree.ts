@@ -4,7 +4,7 @@
  *
  * If `sealog` dies, the lock will expire, so a second process, the guard, stops the command. The guard starts
  * first, so the token identifies the command even if `sealog` dies before it has sent the process id.
- * Proof: `test/e2e/LockedCommand.test.ts`.
+ * Proof: `test/layers/command/ProcessTree.test.ts`, `test/e2e/LockedCommand.test.ts`.
  */
 import { type ChildProcess, spawn } from "node:child_process"
 import { randomUUID } from "node:crypto"
