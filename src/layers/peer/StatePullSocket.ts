@@ -1,10 +1,12 @@
 /**
  * Pulls a peer's state over the peer port, with the handshake of any other connection (SPEC §9, §26).
  *
- * Proof: `test/e2e/Rebuild.test.ts`.
+ * Proof: `test/layers/peer/CloneGuard.test.ts`, `test/e2e/Rebuild.test.ts`.
  */
+
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
+import * as Schedule from "effect/Schedule"
 import type { Endpoint } from "../../domain/Endpoint.ts"
 import type { MemberId } from "../../domain/Ids.ts"
 import type { Boot } from "../../services/admission/Boot.ts"
@@ -40,7 +42,17 @@ const pullAs = (givenAddress: Endpoint | undefined) =>
     table.setPeers([peer], { isPinned: true, nextMemberId: Number.MAX_SAFE_INTEGER as MemberId })
     const address = givenAddress ?? own?.address
     if (address !== undefined) identity.reachedAt(address)
-    const { socket } = yield* Dial.greeted("pull", peer, identity, settings.peerStallMillis)
+    // The donor takes a quick restart for a clone, until its own dial to this node has failed.
+    const { min: pauseMillis } = settings.peerBackoffMillis
+    const { socket } = yield* Effect.retry(
+      Dial.greeted("pull", peer, identity, settings.peerStallMillis),
+      {
+        schedule: Schedule.spaced(pauseMillis),
+        times: Math.ceil(settings.peerConnectTimeoutMillis / pauseMillis),
+        while: (failure) =>
+          failure._tag === "PeerConnectionFailure" && failure.operation === "greet"
+      }
+    )
     socket.trust()
     const ends = { from: peer.id, to: identity.memberId }
     yield* Effect.mapError(

@@ -1,18 +1,23 @@
 /** SPEC §3: a clone does not lock out its original, and a member that really restarts is accepted. */
+import { connect } from "node:net"
 import { describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
+import * as Layer from "effect/Layer"
 import * as Logger from "effect/Logger"
 import * as Result from "effect/Result"
 import * as Endpoint from "../../../src/domain/Endpoint.ts"
 import type { OpeningId } from "../../../src/domain/Ids.ts"
 import * as Handshake from "../../../src/domain/peer/Handshake.ts"
 import * as Dial from "../../../src/layers/peer/Dial.ts"
+import * as StatePullSocket from "../../../src/layers/peer/StatePullSocket.ts"
 import * as Tls from "../../../src/layers/peer/Tls.ts"
+import { StatePull } from "../../../src/services/peer/StatePull.ts"
 import { allKnown, member, numbered, until } from "../../contracts/Transport.ts"
 import { LogLines } from "../../support/LogLines.ts"
 import { identityOf } from "../../support/NodeIdentities.ts"
 import { incarnationOf, openingOf, peerOf } from "../../support/PeerIdentities.ts"
 import { type Member, openMember, rogue } from "../../support/SocketMembers.ts"
+import { socketPeer } from "../../support/SocketPeer.ts"
 import { proxy } from "../../support/StubNode.ts"
 
 type Place = Pick<Member, "address" | "id">
@@ -116,6 +121,33 @@ describe("a connection from a restarted member", () => {
         yield* until(() => sockets.length > 1)
         expect(yield* greet(two, one)).toBe("welcome")
       })
+  )
+
+  it.live("is repeated for the pull of a state, until the donor's dial has failed", () =>
+    Effect.gen(function* () {
+      const one = yield* openMember(1, { keyOf: 1, settings })
+      one.seen.set(incarnationOf(2), openingOf(2))
+      const { port, sockets } = yield* rogue(() => {})
+      const two = { id: 2, address: { host: "127.0.0.1", port } }
+      one.post.transport.setPeers([pinned(two)], allKnown)
+      yield* until(() => sockets.length > 0)
+      // The donor's dial fails only after it has ignored the first pull.
+      const relay = yield* rogue((socket) => {
+        const donor = connect(one.address).on("error", () => {})
+        socket.pipe(donor).pipe(socket)
+        donor.on("close", () => {
+          for (const each of [socket, sockets[0]!]) each.destroy()
+        })
+      })
+      const donor = pinned({ id: 1, address: { ...one.address, port: relay.port } })
+      const { parts } = socketPeer(2, { keyOf: 2, opening: nextStart, settings })
+      yield* StatePull.use(({ pull }) => pull({ donor, own: undefined }, () => Effect.void)).pipe(
+        Effect.provide(Layer.provide(StatePullSocket.layer(two.address), parts)),
+        Effect.ignore,
+        Effect.raceFirst(until(() => one.seen.get(incarnationOf(2))?.bootCount === 2))
+      )
+      expect(one.seen.get(incarnationOf(2))).toMatchObject(nextStart)
+    })
   )
 
   it.live("is accepted although a power cut has left the old connections half open", () =>
