@@ -27,7 +27,8 @@ const seldomStates: ReadonlyArray<string> = [
   "cutOverAfterTruncation",
   "markerStale",
   "markerTruncated",
-  "snapshotAtMarker"
+  "snapshotAtMarker",
+  "syncGroupWhileDraining"
 ]
 
 /**
