@@ -2,11 +2,13 @@
  * The shipped client keeps writing through outages that last longer than its deadline (SPEC §7). Every write
  * has a key of its own, so the final state shows which writes took effect. Proof: `Outages.test.ts`.
  */
+
 import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Fiber from "effect/Fiber"
 import * as Layer from "effect/Layer"
+import * as Record from "effect/Record"
 import * as Stream from "effect/Stream"
 import * as Failure from "../../../src/domain/api/Failure.ts"
 import type { PayloadOf } from "../../../src/domain/api/Operations.ts"
@@ -145,5 +147,20 @@ function observed(way: Sender, { findings, sim }: World, history: History): Send
         return node.KvTxn(payload)
       }
     }) as Rpc
-  return { ...way, ask: (repeat, call) => way.ask(repeat, (node) => call(over(node))) }
+  // The simulator runs a call only when it arrives. A call that is lost on its way has left too.
+  const ask: Sender["ask"] = (repeat, call) => {
+    let destination: Rpc | undefined
+    const send = (node: Rpc) => {
+      destination = node
+      return Effect.suspend(() => {
+        destination = undefined
+        return call(over(node))
+      })
+    }
+    return Effect.tapError(way.ask(repeat, send), (failure) => {
+      const dead = destination && Record.map(destination, () => () => Effect.fail(failure))
+      return dead === undefined ? Effect.void : Effect.ignore(call(over(dead as Rpc)))
+    })
+  }
+  return { ...way, ask }
 }
