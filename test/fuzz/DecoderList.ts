@@ -40,5 +40,6 @@ export const others: Readonly<Record<string, string>> = {
     "accepts any text: an unreadable header means an anonymous caller",
   "domain/kv/KvMachine.ts": "hands a query to `kv/Command` and decodes nothing itself",
   "domain/names/CheckedReader.ts": "hands each row to its table's check and decodes nothing itself",
+  "domain/names/NameNode.ts": "reads only authenticated nodes, and an id of a fixed length",
   "domain/names/StateFile.ts": "its `lockedReader` passes rows on and decodes nothing itself"
 }
