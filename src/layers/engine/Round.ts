@@ -17,9 +17,11 @@ import { EncryptionApplyFailed } from "../../domain/encryption/Errors.ts"
 import * as RequiredKey from "../../domain/encryption/RequiredKey.ts"
 import * as Rotation from "../../domain/encryption/Rotation.ts"
 import * as SidecarState from "../../domain/encryption/SidecarState.ts"
-import type { KeyId, LogIndex } from "../../domain/Ids.ts"
+import { RepeatedAcks } from "../../domain/engine/RepeatedAcks.ts"
+import type { KeyId, LogIndex, Term } from "../../domain/Ids.ts"
 import * as Mark from "../../domain/integrity/Mark.ts"
 import type { Entry } from "../../domain/raft/Entry.ts"
+import type { HardState } from "../../domain/raft/HardState.ts"
 import * as MembershipChange from "../../domain/raft/MembershipChange.ts"
 import type { InstallSnapshot, Message } from "../../domain/raft/Message.ts"
 import type { Raft } from "../../domain/raft/Raft.ts"
@@ -29,6 +31,7 @@ import { SlowWrites } from "../../domain/telemetry/SlowWrites.ts"
 import { Boot } from "../../services/admission/Boot.ts"
 import { Keystore } from "../../services/encryption/Keystore.ts"
 import { Applier } from "../../services/engine/Applier.ts"
+import type { EngineFailure } from "../../services/engine/EngineFailure.ts"
 import { LogCompaction } from "../../services/engine/LogCompaction.ts"
 import { DamageMark } from "../../services/integrity/DamageMark.ts"
 import { NodeConfig } from "../../services/node/NodeConfig.ts"
@@ -38,7 +41,7 @@ import { StateStore } from "../../services/storage/StateStore.ts"
 import { Telemetry } from "../../services/telemetry/Telemetry.ts"
 import * as DekRotation from "../encryption/DekRotation.ts"
 import * as MonotonicClock from "../runtime/MonotonicClock.ts"
-import { attempt } from "../runtime/SynchronousFailure.ts"
+import { attempt, catching } from "../runtime/SynchronousFailure.ts"
 import * as TimeSlice from "../runtime/TimeSlice.ts"
 import type { BetweenRounds } from "./BetweenRounds.ts"
 import type { Driver } from "./Driver.ts"
@@ -60,9 +63,17 @@ export interface Machinery {
   readonly sendSnapshot: (message: InstallSnapshot) => void
 }
 
+/** The rest of a round. */
+type Rest = Effect.Effect<void, EngineFailure>
+
+/** Runs the next step of a round after `wait`. */
+const after = <A>(wait: Effect.Effect<A, EngineFailure>, step: (result: A) => Rest): Rest =>
+  Effect.flatMap(wait, (result) => catching(() => step(result)))
+
 /**
  * Builds one iteration of the loop: it accepts the waiting inputs, then handles at most one `Ready` (a batch
- * of work from the Raft core).
+ * of work from the Raft core). The steps follow in order. They are plain functions, because most rounds only
+ * pass messages on, and wait for nothing.
  */
 export const makeRound = Effect.fnUntraced(function* (machinery: Machinery) {
   const { driver, inHand, inbox, moments, raft, replay } = machinery
@@ -70,36 +81,97 @@ export const makeRound = Effect.fnUntraced(function* (machinery: Machinery) {
   const opening = yield* Boot
   const compaction = yield* LogCompaction
   const store = yield* RaftLogStore
-  const transport = yield* Transport
   const turn = yield* TimeSlice.make
-  const apply = yield* makeApply(driver, turn)
-  const send = (messages: ReadonlyArray<Message>) => {
-    const snapshots = messages.filter((message) => message._tag === "InstallSnapshot")
-    transport.send(messages.filter(({ _tag }) => _tag !== "InstallSnapshot"))
-    for (const message of snapshots) machinery.sendSnapshot(message)
-  }
-  const install = yield* makeInstall(driver)
-  const mark = yield* DamageMark
+  const send = yield* makeSend(machinery)
+  const persistAndApply = yield* makePersistAndApply(machinery, turn, send)
   const rotate = yield* makeRotate(machinery)
-  const write = yield* makeWrite(machinery)
-
   let hardState = yield* attempt(store.hardState)
-  return Effect.gen(function* () {
-    inHand.take(yield* raft.hasReady() ? Queue.clear(inbox) : Queue.takeAll(inbox))
-    yield* attempt(() =>
-      turn.portion(() => {
-        inHand.acceptAll(driver)
-        driver.accepted()
-      })
-    )
-    if (moments.isAsked) yield* moments.run
-    if (!raft.hasReady()) return driver.timelines.idled()
-    const ready = yield* attempt(() => turn.portion(() => raft.ready()))
+
+  const accept = (inputs: ReadonlyArray<Input>): Rest => {
+    inHand.take(inputs)
+    turn.portion(() => {
+      inHand.acceptAll(driver)
+      driver.accepted()
+    })
+    return moments.isAsked ? after(moments.run, handleReady) : handleReady()
+  }
+  const handleReady = (): Rest => {
+    if (!raft.hasReady()) {
+      driver.timelines.idled()
+      return Effect.void
+    }
+    const ready = turn.portion(() => raft.ready())
     // If only the commit index has changed, this round usually writes nothing to the log. The new commit
     // index is stored with the next write.
     const termBefore = hardState.term
     hardState = ready.hardState ?? hardState
     driver.timelines.roundStarted(hardState, turn.nowMillis())
+    if (ready.mustSync || ready.snapshot !== undefined || ready.committedEntries.length > 0)
+      return after(persistAndApply(ready, hardState, termBefore), (count) => advance(ready, count))
+    driver.persisted(ready)
+    send(ready.messages, hardState)
+    return advance(ready, 0)
+  }
+  const advance = (ready: Ready, appliedCount: number): Rest => {
+    raft.advance(ready, appliedCount)
+    // From here on, the core may read the next entry, for example to campaign.
+    return store.load === undefined ? finish() : after(store.load(applier.position), finish)
+  }
+  const finish = (): Rest => {
+    driver.writer.judgeCandidacy()
+    driver.finished()
+    replay.progressed()
+    compaction.progressed()
+    return after(turn.pause, rotateIfWorn)
+  }
+  const rotateIfWorn = (): Rest => {
+    driver.timelines.roundEnded(turn.nowMillis())
+    const keyId = driver.keyToRotate()
+    return keyId === undefined ? registerIfNeeded() : after(rotate(keyId), registerIfNeeded)
+  }
+  const registerIfNeeded = (): Rest => {
+    const keyId = driver.writer.keyToRegister()
+    if (keyId === undefined) return Effect.void
+    // `LocalEpochExhausted` cannot happen here: a node that has used up its local epochs has already stepped
+    // down.
+    return Effect.flatMap(
+      Effect.catchTag(opening.epochFor(keyId), "LocalEpochExhausted", Effect.die),
+      (epoch) => attempt(() => driver.writer.register(keyId, epoch))
+    )
+  }
+  return Effect.suspend(() =>
+    after(raft.hasReady() ? Queue.clear(inbox) : Queue.takeAll(inbox), accept)
+  )
+})
+
+/** Sends the messages of one `Ready`, once everything that they depend on is durable. */
+type Send = (messages: ReadonlyArray<Message>, hardState: HardState) => void
+
+const makeSend = ({ sendSnapshot }: Machinery): Effect.Effect<Send, never, Transport> =>
+  Effect.map(Transport, (transport): Send => {
+    const acks = new RepeatedAcks()
+    return (all, { commit }) => {
+      const messages = acks.filter(all, commit)
+      if (messages.length === 0) return
+      transport.send(messages.filter(({ _tag }) => _tag !== "InstallSnapshot"))
+      for (const message of messages) if (message._tag === "InstallSnapshot") sendSnapshot(message)
+    }
+  })
+
+/** Builds the step that persists, sends and applies a `Ready`. It returns how many entries it has applied. */
+const makePersistAndApply = Effect.fnUntraced(function* (
+  machinery: Machinery,
+  turn: TimeSlice.TimeSlice,
+  send: Send
+) {
+  const { driver } = machinery
+  const applier = yield* Applier
+  const mark = yield* DamageMark
+  const transport = yield* Transport
+  const apply = yield* makeApply(driver, turn)
+  const install = yield* makeInstall(driver)
+  const write = yield* makeWrite(machinery)
+  return Effect.fnUntraced(function* (ready: Ready, hardState: HardState, termBefore: Term) {
     const logWrite = { entries: ready.entries, hardState }
     if (ready.snapshot !== undefined) {
       yield* install(ready.snapshot, hardState)
@@ -117,29 +189,14 @@ export const makeRound = Effect.fnUntraced(function* (machinery: Machinery) {
     if (early.length > 0) transport.send(early)
     const appliedBefore = applier.position.index
     const appliedCount = () => applier.position.index - appliedBefore
-    yield* mustSync ? together(write(logWrite), apply(durable)) : apply(durable)
+    if (!mustSync) yield* apply(durable)
+    else if (durable.length === 0) yield* write(logWrite)
+    else yield* together(write(logWrite), apply(durable))
     driver.persisted(ready)
-    send(early.length > 0 ? ready.messages.filter((message) => !isAppend(message)) : ready.messages)
-    if (appliedCount() === durable.length) yield* apply(rest)
-    yield* attempt(() => raft.advance(ready, appliedCount()))
-    // From here on, the core may read the next entry, for example to campaign.
-    if (store.load !== undefined) yield* store.load(applier.position)
-    yield* attempt(() => {
-      driver.writer.judgeCandidacy()
-      driver.finished()
-      replay.progressed()
-    })
-    compaction.progressed()
-    yield* turn.pause
-    driver.timelines.roundEnded(turn.nowMillis())
-    const wornKeyId = driver.keyToRotate()
-    if (wornKeyId !== undefined) yield* rotate(wornKeyId)
-    const keyId = driver.writer.keyToRegister()
-    if (keyId === undefined) return
-    // `LocalEpochExhausted` cannot happen here: a node that has used up its local epochs has already stepped
-    // down.
-    const epoch = yield* Effect.catchTag(opening.epochFor(keyId), "LocalEpochExhausted", Effect.die)
-    yield* attempt(() => driver.writer.register(keyId, epoch))
+    const late = early.length > 0 ? ready.messages.filter((one) => !isAppend(one)) : ready.messages
+    send(late, hardState)
+    if (rest.length > 0 && appliedCount() === durable.length) yield* apply(rest)
+    return appliedCount()
   })
 })
 

@@ -19,12 +19,15 @@ const isThrown = (error: unknown): error is Thrown =>
   error instanceof StateWriteFailure ||
   isApplyFailure(error)
 
-/** Runs `body` once. A typed exception becomes a failure, and any other exception a defect. */
+/** Calls `body` now, and returns its effect. A typed exception becomes a failure, and any other a defect. */
+export function catching<A, E>(body: () => Effect.Effect<A, E>): Effect.Effect<A, E | Thrown> {
+  try {
+    return body()
+  } catch (error) {
+    return isThrown(error) ? Effect.fail(error) : Effect.die(error)
+  }
+}
+
+/** Runs `body` once, and treats its exceptions as {@link catching} does. */
 export const attempt = <A>(body: () => A): Effect.Effect<A, Thrown> =>
-  Effect.suspend(() => {
-    try {
-      return Effect.succeed(body())
-    } catch (error) {
-      return isThrown(error) ? Effect.fail(error) : Effect.die(error)
-    }
-  })
+  Effect.suspend(() => catching(() => Effect.succeed(body())))
