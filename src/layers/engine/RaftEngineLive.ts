@@ -64,6 +64,7 @@ import { Telemetry } from "../../services/telemetry/Telemetry.ts"
 import * as Periodic from "../runtime/Periodic.ts"
 import { attempt } from "../runtime/SynchronousFailure.ts"
 import * as TimeSlice from "../runtime/TimeSlice.ts"
+import * as WorkLoop from "../runtime/WorkLoop.ts"
 import { BetweenRounds } from "./BetweenRounds.ts"
 import * as CatchUpHold from "./CatchUpHold.ts"
 import { Driver } from "./Driver.ts"
@@ -181,7 +182,8 @@ const startLoop = Effect.fnUntraced(function* (
     compactionFailed,
     Deferred.await(yield* TaskHalt)
   ])
-  const loop = Effect.raceFirst(Effect.forever(round), failed).pipe(
+  const rounds = WorkLoop.forever(round, () => raft.hasReady() || Queue.sizeUnsafe(inbox) > 0)
+  const loop = Effect.raceFirst(rounds, failed).pipe(
     Effect.onError((cause) =>
       Effect.sync(() => {
         if (StateDamage.isDamage(Cause.squash(cause))) mark.set("apply")

@@ -33,7 +33,7 @@ import type { RaftLogStore } from "../../services/storage/RaftLogStore.ts"
 import type { StateStore } from "../../services/storage/StateStore.ts"
 import { Telemetry } from "../../services/telemetry/Telemetry.ts"
 import { unlessRefused } from "../decorators/WriteMethods.ts"
-import * as RunningClock from "../runtime/RunningClock.ts"
+import * as SharedTimeout from "../runtime/SharedTimeout.ts"
 import * as DamageGuard from "./DamageGuard.ts"
 import * as SessionRoom from "./SessionRoom.ts"
 
@@ -57,10 +57,10 @@ export const make = Effect.gen(function* () {
   )
   const servesStaleReads = (): boolean => isOpen && engine.halted()?.servesStaleReads === true
 
-  const awaitReadIndex = RunningClock.timeoutOrElse(engine.readIndex, {
-    duration: timeoutMillis,
-    orElse: () => Effect.fail(new ProposalTimedOut({ timeoutMillis }))
-  })
+  const timeoutOrElse = yield* SharedTimeout.make(timeoutMillis)
+  const awaitReadIndex = timeoutOrElse(engine.readIndex, () =>
+    Effect.fail(new ProposalTimedOut({ timeoutMillis }))
+  )
   /** Reads this node's current applied state, without asking a quorum. */
   const view = <A>(read: (applied: AppliedState["Service"]) => A, needsEngine = false) =>
     Effect.suspend((): Effect.Effect<A, NodeStopped | ValueCorrupted | Malformed> => {

@@ -18,7 +18,6 @@ import { LogThrottle } from "../../domain/telemetry/LogThrottle.ts"
 import type { SlowRequest } from "../../domain/telemetry/NodeEvent.ts"
 import type { Telemetry } from "../../services/telemetry/Telemetry.ts"
 import * as MonotonicClock from "../runtime/MonotonicClock.ts"
-import * as RunningClock from "../runtime/RunningClock.ts"
 
 /** The fields of a request that are needed to report it as slow. */
 export interface Timed {
@@ -49,12 +48,9 @@ export class SlowRequests {
     this.report = report
   }
 
-  /**
-   * Returns the current time, as the arrival time of a call. `RunningClock` saves this time, and the call's
-   * time-out starts from it (see `isSampled` in `RunningClock`).
-   */
+  /** Returns the current time, as the arrival time of a call. */
   arrivalMillis(): number {
-    return RunningClock.sampleUnsafe(this.clock)
+    return MonotonicClock.nowMillisUnsafe(this.clock)
   }
 
   /** Returns the timeline that all requests of a new batch share. */

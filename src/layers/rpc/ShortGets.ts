@@ -19,7 +19,7 @@ import { ForwardedRequest } from "../../services/front/ForwardedRequest.ts"
 import { KvStore, type Together } from "../../services/requests/KvStore.ts"
 import { RequestCaller } from "../../services/rpc/RequestCaller.ts"
 import { Telemetry } from "../../services/telemetry/Telemetry.ts"
-import * as RunningClock from "../runtime/RunningClock.ts"
+import * as SharedTimeout from "../runtime/SharedTimeout.ts"
 import { AccessLog } from "./AccessLog.ts"
 import { makeInFlightLimit } from "./ClientQuotas.ts"
 import { RpcDrain } from "./Drain.ts"
@@ -130,6 +130,7 @@ interface Batch {
 const makeBatches = Effect.fnUntraced(function* (together: Together) {
   const drain = yield* RpcDrain
   const { counters } = yield* Telemetry
+  const timeoutOrElse = yield* SharedTimeout.make(waitMillisMax)
   // A batch has no single caller. So it has no rights, and asks no other member for a damaged row.
   const runFork = Effect.runForkWith(
     (yield* Effect.context<never>()).pipe(
@@ -150,11 +151,12 @@ const makeBatches = Effect.fnUntraced(function* (together: Together) {
       const all = [...gets]
       const keys = all.map(({ key }) => key)
       const reading = together.getAll(keys, { stale: false, room, withExpiry })
-      return Effect.map(RunningClock.timeoutOption(reading, waitMillisMax), (answers) => {
-        if (answers._tag === "None") return
+      const inTime = timeoutOrElse(reading, () => Effect.undefined)
+      return Effect.map(inTime, (answers) => {
+        if (answers === undefined) return
         // The store has counted the whole batch as one read.
         counters.reads += all.length - 1
-        for (const [at, get] of all.entries()) if (gets.delete(get)) get.settle(answers.value[at])
+        for (const [at, get] of all.entries()) if (gets.delete(get)) get.settle(answers[at])
       })
     })
   const start = (withExpiry: boolean): Batch => {

@@ -31,20 +31,14 @@ let pausedMillis = 0
 export const isSystem = (clock: Clock.Clock): boolean =>
   clock === Context.get(Context.empty(), Clock.Clock)
 
-/** Reads and returns the monotonic time. Also saves the reading, to detect pauses of the process. */
-export function sampleUnsafe(clock: Clock.Clock): number {
+/** Milliseconds since an arbitrary moment. Each reading is also a sample, which detects pauses. */
+export function nowMillisUnsafe(clock: Clock.Clock): number {
   const millis = MonotonicClock.nowMillisUnsafe(clock)
   if (!isSystem(clock)) return millis
   if (sampledAtMillis === undefined) setInterval(nowMillisUnsafe, sampleMillis, clock).unref()
   else pausedMillis += Math.max(0, millis - sampledAtMillis - gapMillisMax)
   sampledAtMillis = millis
-  return millis
-}
-
-/** Milliseconds since an arbitrary moment. */
-export function nowMillisUnsafe(clock: Clock.Clock): number {
-  const millis = sampleUnsafe(clock)
-  return isSystem(clock) ? millis - pausedMillis : millis
+  return millis - pausedMillis
 }
 
 export const nowMillis: Effect.Effect<number> = Clock.clockWith((clock) =>
@@ -57,12 +51,11 @@ export const now: Effect.Effect<() => number> = Clock.clockWith((clock) =>
 )
 
 /** Sleeps for `millis` milliseconds, not counting long pauses of the process. */
-const sleep = (millis: number, isSampled = false): Effect.Effect<void> =>
+const sleep = (millis: number): Effect.Effect<void> =>
   Clock.clockWith((clock) => {
     const timer = clock.sleep(Duration.millis(millis))
     if (!isSystem(clock)) return timer
-    const sample = isSampled ? sampledAtMillis : undefined
-    const deadline = (sample ?? sampleUnsafe(clock)) - pausedMillis + millis
+    const deadline = nowMillisUnsafe(clock) + millis
     return Effect.flatMap(timer, () => {
       const remainingMillis = deadline - nowMillisUnsafe(clock)
       return remainingMillis < 1 ? Effect.void : sleep(remainingMillis)
@@ -72,29 +65,23 @@ const sleep = (millis: number, isSampled = false): Effect.Effect<void> =>
 /** Like `Effect.timeoutOption`, but does not count long pauses of the process. */
 export const timeoutOption = <A, E, R>(
   effect: Effect.Effect<A, E, R>,
-  millis: number,
-  isSampled = false
+  millis: number
 ): Effect.Effect<Option.Option<A>, E, R> =>
-  Effect.raceFirst(Effect.asSome(effect), Effect.as(sleep(millis, isSampled), Option.none()))
+  Effect.raceFirst(Effect.asSome(effect), Effect.as(sleep(millis), Option.none()))
 
 interface Timeout<B, F> {
   /** In milliseconds. */
   readonly duration: number
   readonly orElse: () => Effect.Effect<B, F>
-  /**
-   * If true, the time-out is measured from the last reading that `sampleUnsafe` saved. This avoids reading
-   * the clock again for an effect that calls `sampleUnsafe` when it starts.
-   */
-  readonly isSampled?: boolean
 }
 
 /** Like `Effect.timeoutOrElse`, but does not count long pauses of the process. */
 export const timeoutOrElse = <A, E, R, B, F>(
   effect: Effect.Effect<A, E, R>,
-  { duration, isSampled, orElse }: Timeout<B, F>
+  { duration, orElse }: Timeout<B, F>
 ): Effect.Effect<A | B, E | F, R> =>
   Effect.flatMap(
-    timeoutOption(effect, duration, isSampled),
+    timeoutOption(effect, duration),
     (result): Effect.Effect<A | B, F> =>
       Option.isSome(result) ? Effect.succeed(result.value) : orElse()
   )
