@@ -89,7 +89,8 @@ export const make = Effect.gen(function* () {
         return Fiber.interruptAll([...fibers.values()])
       }),
       receiverWith: (context) => {
-        const runFork = Effect.runForkWith(context)
+        // Effect copies a context after eight additions. Without this one copy, every frame would cause one.
+        const runFork = Effect.runForkWith(Context.makeUnsafe<never>(new Map(context.mapUnsafe)))
         const start = <T extends Tag>(tag: T, frame: PayloadOf<T> & { readonly id: number }) => {
           const { id } = frame
           const fiber = runFork(serve(tag, id, frame, write))
