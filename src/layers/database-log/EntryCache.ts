@@ -6,10 +6,12 @@
  * Reading another record is a bug, and throws.
  * Proof: `test/layers/database-log/EntryCache.test.ts`, `test/layers/node/SharedMemory.test.ts`.
  */
+
 import type { LogIndex, Term } from "../../domain/Ids.ts"
 import { invariant } from "../../domain/Invariant.ts"
 import * as Limits from "../../domain/Limits.ts"
 import * as Position from "../../domain/raft/Position.ts"
+import { countOf } from "../../domain/state/SortedMap.ts"
 import type { LogTables } from "../storage/LogTables.ts"
 
 /** Consecutive entries of one term. A million small entries need only a few hundred runs. */
@@ -105,14 +107,7 @@ export class EntryCache {
 
   /** Counts the runs that end below `index`, with a binary search. */
   private runCountBelow(index: LogIndex): number {
-    let from = 0
-    let until = this.runs.length
-    while (from < until) {
-      const middle = (from + until) >>> 1
-      const { count, first } = this.runs[middle]!
-      if (first + count <= index) from = middle + 1
-      else until = middle
-    }
-    return from
+    const { runs } = this
+    return countOf(runs.length, (at) => runs[at]!.first + runs[at]!.count <= index)
   }
 }
