@@ -9,6 +9,7 @@ import * as Limits from "../../../src/domain/Limits.ts"
 import type { SessionId } from "../../../src/domain/log/Request.ts"
 import * as Kv from "../../../src/layers/program/Kv.ts"
 import { KvCompare, KvOperation } from "../../../src/layers/program/KvParts.ts"
+import { MemoryDisk } from "../../../src/layers/storage/MemoryDisk.ts"
 import { ClusterAdmin } from "../../../src/services/administration/ClusterAdmin.ts"
 import { Coordinator } from "../../../src/services/requests/Coordinator.ts"
 import { KvStore } from "../../../src/services/requests/KvStore.ts"
@@ -16,7 +17,8 @@ import { Leases } from "../../../src/services/requests/Leases.ts"
 import { Telemetry } from "../../../src/services/telemetry/Telemetry.ts"
 import { settled, start } from "../../support/Fibers.ts"
 import { elected, inTime, until } from "../../support/FrontedCluster.ts"
-import { text } from "../../support/NodeCalls.ts"
+import { memoryNode } from "../../support/MemoryNode.ts"
+import { entriesOf, get, put, ready, text } from "../../support/NodeCalls.ts"
 
 const listOf = <A>(count: number, each: (at: number) => A) =>
   Array.from({ length: count }, (_, at) => each(at))
@@ -192,4 +194,17 @@ it.effect("an entry ends at most 1,024 expired leases, even if they have no keys
     yield* until(() => sizes.reduce((sum, size) => sum + size, 0) === 1_100)
     expect(Math.max(...sizes)).toBe(Limits.syncOperationsMax)
   })
+)
+
+it.effect(
+  "embedded callers that read and write in turn need at most two entries for each turn",
+  () =>
+    Effect.gen(function* () {
+      yield* ready
+      const before = (yield* entriesOf).length
+      yield* atOnce(16, (at) =>
+        Effect.all(listOf(40, () => Effect.andThen(get(`k${at}`), put(`k${at}`, "v"))))
+      )
+      expect((yield* entriesOf).length - before).toBeLessThanOrEqual(2 * 40)
+    }).pipe(Effect.provide(memoryNode({ disk: new MemoryDisk() })))
 )
