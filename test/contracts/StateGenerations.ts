@@ -227,6 +227,7 @@ export function suite(name: string, makeStores: MakeStores): void {
             yield* staging.write([rowOf(5, 5), rowOf(6, 6)])
             yield* staging.write([{ table: "kv", key: bytes(5), value: undefined }])
             expect(rows(yield* staging.complete)).toEqual([[6, 6]])
+            expect(yield* since).toBeUndefined()
             yield* store.install(staging, log.install(installation(9, staging.generation)))
             expect(yield* since).toBe(7)
           }).pipe(Effect.scoped, Effect.provide(stores.open()))

@@ -5,12 +5,69 @@ import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Fiber from "effect/Fiber"
 import * as Scope from "effect/Scope"
+import type { MemberAudit } from "../../../src/domain/audit/MemberAudit.ts"
+import * as Endpoint from "../../../src/domain/Endpoint.ts"
 import * as SocketDial from "../../../src/layers/socket/Dial.ts"
 import * as IdleTimeout from "../../../src/layers/socket/IdleTimeout.ts"
 import * as RpcConnection from "../../../src/layers/wire/Connection.ts"
+import { clusterId } from "../../support/ProcessStubServices.ts"
 import { serve } from "../../support/StubNode.ts"
 
+const countOf = (clearCount: number) => ({
+  clearCount,
+  unreadableCount: clearCount + 1,
+  sealed: [{ keyId: clearCount + 2, count: clearCount + 3 }]
+})
+
+/** Has every field and every finding. No two numbers are equal, so that a swap shows. */
+const findings = {
+  clusterId,
+  memberId: 2,
+  nodeName: "n2",
+  incarnation: "0".repeat(32),
+  softwareVersion: "1.0.0",
+  atMillis: 3,
+  storageEnvelopeIndex: 4,
+  cutoverIndex: 5,
+  firstIndex: 6,
+  appliedIndex: 7,
+  lastIndex: 8,
+  entries: countOf(10),
+  values: countOf(20),
+  results: countOf(30),
+  names: countOf(40),
+  sealsNames: true,
+  nodeKey: { isSealed: false, isSealable: true, isUnreadable: true },
+  logMayKeep: "notWrittenAnew",
+  stateMayKeep: "holdsClear",
+  database: { snapshot: "outdated", leftoverPieceCount: 9 },
+  begunMove: "unfinished",
+  oldest: { logIndex: 50, stateIndex: 51, historyRevision: 52 },
+  remains: [{ path: "state/1", kind: "otherState" }]
+} as unknown as MemberAudit
+
 describe("a request for a member's encryption audit", () => {
+  it.live("carries every finding through another member to the client", () =>
+    Effect.gen(function* () {
+      const { incarnation, memberId: id, nodeName } = findings
+      const member = { id, nodeName, role: "voter" } as const
+      const audited = yield* serve({ audit: Effect.succeed(findings), beforeWrite: Effect.void })
+      const asked = yield* serve({
+        memberId: 1,
+        beforeWrite: Effect.void,
+        confirmed: Effect.succeed(false),
+        members: () => [{ ...member, incarnation } as never],
+        peers: () => [{ peer: id, endpoint: Endpoint.format(audited) }]
+      })
+      const connection = yield* RpcConnection.open("stub", SocketDial.withoutTls(asked))
+      assert.deepStrictEqual(yield* connection.ask((rpc) => rpc.ClusterAudit()), {
+        clusterId,
+        isConfirmed: false,
+        members: [{ ...member, audit: findings }]
+      })
+    })
+  )
+
   it.live("is still answered if the audit takes longer than the connection's idle time-out", () =>
     Effect.gen(function* () {
       const pingMillis = 100

@@ -6,7 +6,9 @@ import { expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Logger from "effect/Logger"
-import type { NodeName } from "../../../src/domain/Ids.ts"
+import type { NodeName, StateGeneration } from "../../../src/domain/Ids.ts"
+import * as LeftoverFilesMemory from "../../../src/layers/storage/LeftoverFilesMemory.ts"
+import { MemoryDisk } from "../../../src/layers/storage/MemoryDisk.ts"
 import { LeftoverFiles } from "../../../src/services/storage/LeftoverFiles.ts"
 import { lmdbNode } from "../../support/LmdbNode.ts"
 import { kek } from "../../support/MemoryNode.ts"
@@ -60,3 +62,12 @@ it.live(
     )
   }
 )
+
+it.effect("LeftoverFiles lists the older and the newer states of a memory disk", () => {
+  const disk = new MemoryDisk()
+  for (const generation of [0, 1, 2]) disk.stageState(generation as StateGeneration)
+  disk.generation = 1 as StateGeneration
+  return Effect.map(Effect.provide(remains, LeftoverFilesMemory.layer({ disk })), (found) =>
+    expect(found.map(({ path }) => path)).toEqual(["state/0", "state/2"])
+  )
+})
