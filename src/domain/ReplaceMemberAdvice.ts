@@ -5,7 +5,7 @@
  * data directory must be emptied, because its data still lists the node as a member. The node can be added
  * again only after it has asked to join.
  *
- * Proof: `test/e2e/RemovedMember.test.ts`.
+ * Proof: `test/layers/command/encryption/Phases.test.ts`, `test/e2e/RemovedMember.test.ts`.
  */
 
 /** The steps for a node that is no longer a member. */

@@ -80,7 +80,7 @@ const roomOf = (path: string): string | undefined =>
   /^src\/layers\/(?!runtime\/|decorators\/)([^/]+)\//.exec(path)?.[1]
 
 /** The paths of the project's files that a file imports, for types too. */
-const targetsOf = ({ path, text }: File): ReadonlyArray<string> =>
+export const targetsOf = ({ path, text }: File): ReadonlyArray<string> =>
   importsOf(text)
     .filter(({ specifier }) => specifier.startsWith("."))
     .map(({ specifier }) => posix.join(posix.dirname(path), specifier))
@@ -113,7 +113,12 @@ export function unusedPermissions(files: ReadonlyArray<File>, table = rooms): Ar
 
 /** Matches from `Proof:` to the end of its paragraph. */
 const proofs = /\bProof:(?:[^\n]|\n\s*(?:\*|\/\/) (?=\S))*/g
-const namedTests = /`([\w./-]+\.test\.ts)`/g
+
+/** The tests, contract suites and folders that the comments of a file name as its proof. */
+export const proofsIn = (text: string): ReadonlyArray<string> =>
+  [...text.matchAll(proofs)].flatMap(([proof]) =>
+    [...proof.matchAll(/`([\w./-]+)`/g)].map(([, name]) => name!)
+  )
 
 /** `paths` lists all files. A comment may name a test without its folder. */
 export const proofsExist = (paths: ReadonlyArray<string>): Rule => {
@@ -123,8 +128,8 @@ export const proofsExist = (paths: ReadonlyArray<string>): Rule => {
     name: "proofs",
     appliesTo: /^(src|test|scripts)\//,
     report: (_path, text) =>
-      [...text.matchAll(proofs)]
-        .flatMap(([proof]) => [...proof.matchAll(namedTests)].map(([, name]) => name!))
+      proofsIn(text)
+        .filter((name) => name.endsWith(".test.ts"))
         .filter((name) => !(name.includes("/") ? known : named).has(name))
         .map((name) => `names ${name} as its proof, which is not there`)
   }

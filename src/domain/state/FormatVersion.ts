@@ -2,8 +2,8 @@
  * The format version of the log database or the state database on disk (SPEC §8, §17). The version is read
  * before any other record.
  *
- * A release never interprets a layout that it does not know. Proof: the contract suites of the stores
- * ("fails if the log has an unknown format version").
+ * A release never interprets a layout that it does not know.
+ * Proof: `test/contracts/LogOpening.ts`, `test/layers/storage/LmdbStores.test.ts`.
  *
  * The version is a two-byte number in a checksummed {@link Record}. Any bytes after the version are ignored,
  * so that every release can read the version of every other release.

@@ -5,7 +5,7 @@
  * The caller passes a `Watcher`. Its effect `begin` runs before the node starts to found or join. Its
  * callback `waitsFor` receives each reason for waiting.
  *
- * Proof: `test/e2e/Readiness.test.ts`.
+ * Proof: `test/layers/admission/AdmissionProgress.test.ts`, `test/e2e/Readiness.test.ts`.
  */
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"

@@ -3,7 +3,8 @@
  *
  * A process belongs to the command if its parent does. On Linux, it also belongs if it has inherited a random
  * token in its environment, which identifies a process whose parent has exited. Process ids can be reused, so
- * a process is remembered together with its start time. Proof: `test/e2e/LockedCommand.test.ts`.
+ * a process is remembered together with its start time.
+ * Proof: `test/layers/command/Descendants.test.ts`, `test/e2e/LockedCommand.test.ts`.
  */
 
 /** What is known about the processes of one command. It can be sent to another process as JSON. */

@@ -14,7 +14,7 @@
  * - 126, 127: `sealog run` could not start its command.
  * - 130: the command was interrupted.
  *
- * Proof: `test/e2e/`.
+ * Proof: `test/layers/command/Failure.test.ts`, `test/e2e/`.
  */
 
 import * as Cause from "effect/Cause"

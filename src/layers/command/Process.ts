@@ -3,7 +3,7 @@
  *
  * The default is the real process. A test can provide another value to run commands inside the test process,
  * several at once and in isolation. A test cannot replace signals or `process.exit` in this way.
- * Proof: `test/e2e/InProcess.test.ts`.
+ * Proof: `test/layers/command/Terminal.test.ts`, `test/e2e/InProcess.test.ts`.
  */
 import * as Context from "effect/Context"
 

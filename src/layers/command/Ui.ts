@@ -1,7 +1,8 @@
 /**
  * `sealog ui`: serves a live status page of the cluster to a browser on this machine.
  *
- * The first line of output is the address to open. Proof: `test/e2e/Ui.test.ts`.
+ * The first line of output is the address to open.
+ * Proof: `test/layers/command/UiAddress.test.ts`, `test/e2e/Ui.test.ts`.
  */
 import * as Command from "effect/cli/Command"
 import * as Effect from "effect/Effect"

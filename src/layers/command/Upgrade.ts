@@ -1,6 +1,7 @@
 /**
  * `sealog upgrade finish`: the last step of a rolling upgrade. Afterwards, the cluster cannot return to an
- * earlier release (SPEC §15). Proof: `test/e2e/Upgrade.test.ts`.
+ * earlier release (SPEC §15).
+ * Proof: `test/e2e/LevelLimit.test.ts`, `test/e2e/Upgrade.test.ts`.
  */
 
 import * as Command from "effect/cli/Command"

@@ -1,6 +1,7 @@
 /**
  * Answers a removal that was sent through the member that it removes (SPEC §15). The leader closes that
- * member's connections at once, so the leader's own answer is lost. Proof: `test/e2e/RemovedMember.test.ts`.
+ * member's connections at once, so the leader's own answer is lost.
+ * Proof: `test/layers/front/OwnRemoval.test.ts`, `test/e2e/RemovedMember.test.ts`.
  */
 import * as Effect from "effect/Effect"
 import { LeaderLost } from "../../domain/engine/Errors.ts"

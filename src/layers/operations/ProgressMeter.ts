@@ -2,7 +2,8 @@
  * Lets the caller of a single long task, such as an export, display the task's progress.
  *
  * The default meter shows nothing; the command line provides a meter that draws on the terminal. A task that
- * has several steps emits events instead (see `Procedure`). Proof: `test/e2e/Progress.test.ts`.
+ * has several steps emits events instead (see `Procedure`).
+ * Proof: `test/layers/operations/ProgressMeter.test.ts`, `test/e2e/Progress.test.ts`.
  */
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"

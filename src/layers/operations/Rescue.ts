@@ -1,7 +1,7 @@
 /**
  * Makes the copy of a damaged data directory safe to open, for `recover --skip-damaged` (SPEC §26).
  *
- * Proof: `test/layers/operations/Rescue.test.ts`.
+ * Proof: `test/layers/operations/RescueBasics.test.ts`, `test/layers/operations/Rescue.test.ts`.
  */
 
 import { existsSync, readdirSync, renameSync } from "node:fs"

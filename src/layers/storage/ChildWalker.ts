@@ -1,7 +1,7 @@
 /**
  * Walks the tables of a damaged LMDB file in a child process, and replaces each child that dies (SPEC §26).
  *
- * Proof: `test/layers/operations/Rescue.test.ts`.
+ * Proof: `test/layers/operations/RescueBasics.test.ts`, `test/layers/operations/Rescue.test.ts`.
  */
 import { createInterface } from "node:readline"
 import * as Limits from "../../domain/Limits.ts"

@@ -4,7 +4,7 @@
  *
  * The file is read from front to back, not along its trees, so damage cannot lead the search astray. Some
  * keys therefore come from other tables or from older commits, which costs only a needless walk.
- * Proof: `test/layers/operations/Rescue.test.ts`.
+ * Proof: `test/layers/operations/RescueBasics.test.ts`, `test/layers/operations/Rescue.test.ts`.
  */
 import { createReadStream } from "node:fs"
 import * as Limits from "../../domain/Limits.ts"

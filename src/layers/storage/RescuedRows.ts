@@ -5,7 +5,7 @@
  * A table is walked from both ends, and then from the borders of the leaves inside each remaining gap. In a
  * table of names, an empty row stands for each gap. That row fails its checksum, so a key in the gap does not
  * look absent.
- * Proof: `test/layers/operations/Rescue.test.ts`.
+ * Proof: `test/layers/operations/RescueBasics.test.ts`, `test/layers/operations/Rescue.test.ts`.
  */
 import { statSync, truncateSync } from "node:fs"
 import * as Effect from "effect/Effect"

@@ -3,7 +3,8 @@
  * It outlives a crash, and needs no sound database. Its suffix makes earlier releases remove it.
  * The work `node` is a running node. Its file is named after the node's process (`DataDirectoryLock`).
  *
- * Proof: `test/e2e/LastCopy.test.ts`, `test/layers/operations/Rescue.test.ts`.
+ * Proof: `test/layers/storage/Underway.test.ts`, `test/e2e/LastCopy.test.ts`,
+ * `test/layers/operations/Rescue.test.ts`.
  */
 import { existsSync, readdirSync, rmSync } from "node:fs"
 import { join } from "node:path"

@@ -1,7 +1,8 @@
 /**
  * Retires a data key that is no longer needed (SPEC §18).
  *
- * Proof: `test/e2e/RetireDek.test.ts`.
+ * Proof: `test/layers/front/KeyRetirementFront.test.ts`,
+ * `test/layers/command/encryption/StepResults.test.ts`, `test/e2e/RetireDek.test.ts`.
  */
 import * as Context from "effect/Context"
 import type * as Effect from "effect/Effect"

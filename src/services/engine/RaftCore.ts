@@ -3,7 +3,7 @@
  *
  * Tests replace the function to observe a core or to inject a bug. In production it is always `Raft.make`: no
  * setting, flag or file can change it.
- * Proof: `test/simulation/`.
+ * Proof: `test/layers/engine/RoundInputs.test.ts`, `test/simulation/`.
  */
 import * as Context from "effect/Context"
 import type { Options } from "../../domain/raft/Options.ts"

@@ -1,8 +1,7 @@
-/** `recover --skip-damaged` saves the keys around damaged pages, and without a log (SPEC §26). */
+/** `recover --skip-damaged` saves the keys after each kind of damage, and without a log (SPEC §26). */
 import * as fs from "node:fs"
-import { tmpdir } from "node:os"
 import { join } from "node:path"
-import { afterAll, describe, expect, it } from "@effect/vitest"
+import { describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"
 import * as NodeProcess from "../../../scripts/processes/NodeProcess.ts"
@@ -14,66 +13,15 @@ import {
   fileOf,
   keyCount,
   optionsOf,
-  prepare,
   sessionId,
   tailCount
 } from "../../damage-rounds/SingleRounds.ts"
-import { copied } from "../../support/CopiedDirectory.ts"
 import * as Process from "../../support/ProcessSealog.ts"
+import { leavesOf, makeRescues, rowCountOf, whole } from "./Rescues.ts"
 
-const folder = fs.mkdtempSync(join(tmpdir(), "sealog-rescue-"))
-afterAll(() => fs.rmSync(folder, { recursive: true }))
-
-const setUp = Effect.fnUntraced(function* (isEncrypted: boolean, isKilled = false) {
-  const directory = join(yield* Process.temporaryDirectory, "n1")
-  copied(yield* prepare(folder, { isEncrypted, isKilled }), directory)
-  return { directory, log: fileOf(directory, "log"), state: fileOf(directory, "state") }
-})
-
-const recover = (directory: string, flags = ["--skip-damaged"]) =>
-  Effect.map(
-    Process.sealog(
-      ...["recover", "--json", "--data-dir", directory, "--into", `${directory}-new`],
-      ...["--kek-file", join(folder, "kek"), ...flags]
-    ),
-    ({ code, stderr, stdout }) => ({ code, stderr, ...JSON.parse(stdout) })
-  )
-
-const whole = { code: 0, keyCount, lostCount: 0, lost: [], lostRecords: [] }
-
-const leavesOf = (state: string) =>
-  pagesInUse(fs.readFileSync(state), 8192).filter(({ what }) => what === "leaf of kv")
-
-/** A leaf's header is followed by two bytes for each of its rows. */
-const rowCountOf = (leaves: ReturnType<typeof leavesOf>, places: ReadonlyArray<number>) =>
-  places.reduce((sum, place) => sum + (leaves.at(place)!.gap[0] - 24) / 2, 0)
+const { folder, recover, setUp } = makeRescues()
 
 describe.each([false, true])("with a damaged state file (encrypted: %s)", (isEncrypted) => {
-  it.live(
-    "`recover --skip-damaged` rescues the keys outside the zeroed LMDB pages, and counts the lost keys",
-    () =>
-      Effect.gen(function* () {
-        const { directory, state } = yield* setUp(isEncrypted)
-        zero(state, "leaf of kv", 0, 5, -2)
-        expect((yield* recover(directory, [])).message).toContain("pass --skip-damaged")
-        const result = yield* recover(directory)
-        expect(result.keyCount + result.lostCount).toBe(keyCount)
-        // A page holds at most 50 of these rows.
-        expect(result.lostCount).toBeLessThanOrEqual(3 * 50)
-        expect(result.lost).toHaveLength(isEncrypted ? result.lostCount : 3)
-      })
-  )
-
-  it.live("`recover --skip-damaged` rescues each sound LMDB page between two zeroed ones", () =>
-    Effect.gen(function* () {
-      const { directory, state } = yield* setUp(isEncrypted)
-      const leaves = leavesOf(state)
-      const places = [...leaves.keys()].filter((place) => place % 2 === 0)
-      zero(state, "leaf of kv", ...places)
-      expect((yield* recover(directory)).lostCount).toBe(rowCountOf(leaves, places))
-    })
-  )
-
   it.live.each([
     { damaged: 2, zeroed: [3], source: 8 },
     { damaged: 0, zeroed: [1], source: 8 },
@@ -278,24 +226,6 @@ it.live(
       const stderr = expect.stringContaining("the latest writes may be missing")
       expect(yield* recover(directory)).toMatchObject({ ...whole, lostRecords: ["log"], stderr })
       expect(new Set([...oldKeys, ...(yield* activeKeysIn(`${directory}-new`))]).size).toBe(4)
-    })
-)
-
-it.live(
-  "if the log is lost, recover never uses a generation of the state that was only partly written",
-  () =>
-    Effect.gen(function* () {
-      const { directory } = yield* setUp(false)
-      const [both, onlyStaged] = [`${directory}-both`, `${directory}-staged`]
-      const current = yield* Effect.gen(function* () {
-        const { generation } = yield* (yield* StateStore).stage
-        for (const image of [both, onlyStaged])
-          copied(join(directory, "state"), join(image, "state"))
-        return generation - 1
-      }).pipe(Effect.scoped, Effect.provide(Node.storesOffline({ directory })))
-      fs.rmSync(join(onlyStaged, "state", `${current}`), { recursive: true })
-      expect(yield* recover(both)).toMatchObject({ ...whole, lostRecords: ["log"] })
-      expect((yield* recover(onlyStaged)).message).toContain("no complete state")
     })
 )
 

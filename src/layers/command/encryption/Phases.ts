@@ -4,7 +4,8 @@
  *
  * If a step was already done, the output shows the log index at which it took effect. A dry run is shown as
  * accepted only if no node has refused the cutover.
- * Proof: `test/e2e/Admin.test.ts`, `test/e2e/CapabilityGate.test.ts`.
+ * Proof: `test/layers/command/encryption/Phases.test.ts`, `test/e2e/Admin.test.ts`,
+ * `test/e2e/CapabilityGate.test.ts`.
  */
 import { sentenceOf } from "../../../domain/capability/Reason.ts"
 import { type Outcomes, refusalOf } from "../../operations/EncryptEverything.ts"

@@ -3,7 +3,8 @@
  * data that was sealed with an older key. The command waits until the rewrite has ended (SPEC §18).
  *
  * The cluster does the work, so stopping the command does not stop the rewrite. Running the command again
- * shows the progress. Proof: `test/e2e/Rewrite.test.ts`.
+ * shows the progress.
+ * Proof: `test/layers/command/encryption/StepResults.test.ts`, `test/e2e/Rewrite.test.ts`.
  */
 import * as Command from "effect/cli/Command"
 import * as Flag from "effect/cli/Flag"

@@ -1,6 +1,6 @@
 /**
- * `sealog encryption scrub` runs `RollingScrub` and renders its events (SPEC §18). Proof:
- * `test/e2e/Scrub.test.ts`.
+ * `sealog encryption scrub` runs `RollingScrub` and renders its events (SPEC §18).
+ * Proof: `test/layers/command/encryption/StepResults.test.ts`, `test/e2e/Scrub.test.ts`.
  */
 import * as Command from "effect/cli/Command"
 import * as Flag from "effect/cli/Flag"

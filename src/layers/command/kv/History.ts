@@ -1,4 +1,7 @@
-/** `sealog kv history`: shows and sets how far back watches can start. Proof: `test/e2e/Watch.test.ts`. */
+/**
+ * `sealog kv history`: shows and sets how far back watches can start.
+ * Proof: `test/layers/command/WatchPast.test.ts`, `test/e2e/Watch.test.ts`.
+ */
 import * as Argument from "effect/cli/Argument"
 import * as Command from "effect/cli/Command"
 import * as Effect from "effect/Effect"
