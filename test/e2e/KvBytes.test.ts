@@ -3,10 +3,12 @@ import { readFile, stat, writeFile } from "node:fs/promises"
 import { join } from "node:path"
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
+import { keptPorts } from "../../scripts/processes/KeptPort.ts"
 import type { Launch } from "../../scripts/processes/NodeProcess.ts"
 import * as CommandInProcess from "../support/CommandInProcess.ts"
 import * as Process from "../support/ProcessSealog.ts"
 
+const [closedPort] = await Effect.runPromise(keptPorts(1))
 const { assertRefused, json } = Process
 
 const sealogAt =
@@ -84,10 +86,15 @@ describe("sealog kv", () => {
 })
 
 describe("a command that fails with --json", () => {
+  const nowhere = `127.0.0.1:${closedPort}`
   /** Each failure prints one line of JSON on stdout and one sentence on stderr. */
   const failures: ReadonlyArray<readonly [line: string, error: string, message: RegExp]> = [
-    ["kv put k --json true --endpoint 127.0.0.1:1", "EndpointUnreachable", /127\.0\.0\.1:1 /],
-    ["kv get --endpoint 127.0.0.1:1 --json", "CommandLineInvalid", /KEY/],
+    [
+      `kv put k --json true --endpoint ${nowhere}`,
+      "EndpointUnreachable",
+      new RegExp(`${nowhere} `)
+    ],
+    [`kv get --endpoint ${nowhere} --json`, "CommandLineInvalid", /KEY/],
     ["kv get k --json", "EndpointUnreachable", /--endpoint.*SEALOG_ENDPOINT/],
     ["log dump --data-dir /nowhere --json", "NoNodeInDirectory", /nowhere/]
   ]

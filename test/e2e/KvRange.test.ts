@@ -3,10 +3,12 @@ import { writeFile } from "node:fs/promises"
 import { join } from "node:path"
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
+import { keptPorts } from "../../scripts/processes/KeptPort.ts"
 import * as PlainClient from "../../scripts/processes/PlainClient.ts"
 import * as Process from "../support/ProcessSealog.ts"
 import * as SharedNode from "../support/SharedNode.ts"
 
+const [closedPort] = await Effect.runPromise(keptPorts(1))
 const { assertRefused, json, sealog, sealogReading } = Process
 
 const sharedNode = SharedNode.make(SharedNode.plaintext)
@@ -123,7 +125,7 @@ describe("sealog kv txn", () => {
       })
   )
 
-  const nowhere = ["--endpoint", "127.0.0.1:1"]
+  const nowhere = ["--endpoint", `127.0.0.1:${closedPort}`]
   const many = JSON.stringify({
     else: Array.from({ length: 129 }, (_, at) => ({ get: { key: `k${at}` } }))
   })

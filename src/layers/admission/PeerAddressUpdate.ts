@@ -5,7 +5,7 @@
  *
  * A member's address is not updated while the member still answers at the old address. If both addresses
  * answer, the node at the new address could be a clone that runs on a copy of the member's data directory.
- * Proof: `test/e2e/ServePeers.test.ts`, `test/e2e/MovedMember.test.ts`.
+ * Proof: `PeerAddressUpdate.test.ts`, `test/e2e/ServePeers.test.ts`, `test/e2e/MovedMember.test.ts`.
  */
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
