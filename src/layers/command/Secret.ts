@@ -2,7 +2,7 @@
  * `sealog secret generate`: creates the shared secret that nodes need to found a cluster across machines
  * (SPEC §15).
  *
- * Proof: `test/e2e/Invited.test.ts`.
+ * Proof: `test/layers/command/Secret.test.ts`, `test/e2e/Invited.test.ts`.
  */
 import { randomBytes } from "node:crypto"
 import * as Command from "effect/cli/Command"

@@ -3,7 +3,7 @@
  *
  * An unknown name is an error: after a typo, the compromised node would still be a member, and would receive
  * the new keys. If the procedure is interrupted after the removal, the leader replaces the keys.
- * Proof: `test/e2e/Compromised.test.ts`, `test/simulation/operators/`.
+ * Proof: `RemoveCompromised.test.ts`, `test/e2e/Compromised.test.ts`, `test/simulation/operators/`.
  */
 import * as Effect from "effect/Effect"
 import type { MemberId, NodeName } from "../../domain/Ids.ts"

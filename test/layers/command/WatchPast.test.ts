@@ -87,7 +87,11 @@ it.live("kv history warns if --keep-history overrules the size", () =>
     const { code, stderr, stdout } = yield* kv("history", "8")
     expect([code, stdout]).toEqual([0, expect.stringContaining("limit is 16 MiB")])
     expect(stderr).toMatch(/warning: .*--keep-history/)
-    expect(yield* kv("history", "32")).toMatchObject({ code: 0, stderr: "" })
+    expect(yield* kv("history", "32")).toMatchObject({
+      code: 0,
+      stdout: expect.stringContaining("limit is 32 MiB"),
+      stderr: ""
+    })
   })
 )
 

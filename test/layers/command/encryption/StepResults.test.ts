@@ -22,6 +22,18 @@ const nodeAfter = Effect.fnUntraced(function* (...steps: ReadonlyArray<string>) 
   return { run, status, storageKeyId, succeed }
 })
 
+it.live("`enable-raft-envelope` begins phase 2, but not with `--dry-run`", () =>
+  Effect.gen(function* () {
+    const { status, succeed } = yield* nodeAfter("enable-storage-envelope")
+    expect(yield* succeed("enable-raft-envelope --dry-run")).toMatch(/^n1 .* ok$/m)
+    expect((yield* status).phase).toBe(1)
+    const answer = yield* succeed("enable-raft-envelope")
+    const { cutoverIndex, phase } = yield* status
+    expect(phase).toBe(2)
+    expect(answer).toContain(`the log enabled; entries above index ${cutoverIndex} are sealed`)
+  })
+)
+
 it.live("`rewrite` waits for the end and names the key, and `--detach` only starts it", () =>
   Effect.gen(function* () {
     const { storageKeyId, succeed } = yield* nodeAfter(...cutover)
