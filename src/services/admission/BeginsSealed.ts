@@ -5,7 +5,7 @@
  * `sealog serve` enables this setting when it has a KEK. A program that embeds a node must opt in with
  * `beginSealed`, because programs written for earlier releases expect a new cluster to be in phase 0
  * (plaintext). A new embedded node with `beginSealed` refuses to start without a KEK.
- * Proof: `test/layers/node/BeginsSealed.test.ts`, `test/e2e/SealedFounding.test.ts`.
+ * Proof: `test/layers/node/BeginsSealed.test.ts`, `Boot.test.ts`, `test/e2e/SealedFounding.test.ts`.
  */
 import * as Context from "effect/Context"
 
