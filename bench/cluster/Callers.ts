@@ -146,8 +146,8 @@ export const begin = Effect.fnUntraced(function* (calls: Omit<Calls, "goesOn">) 
     during: <A, E, R>(other: Effect.Effect<A, E, R>) =>
       Effect.gen(function* () {
         const from = performance.now()
-        const result = yield* other
-        return { result, ...answers.between(from, performance.now()) }
+        yield* other
+        return answers.between(from, performance.now())
       }),
     pause: (seconds: number) => answers.pause(seconds),
     /** Stops the callers, and returns all their answers. */

@@ -14,10 +14,10 @@ import { KvStore } from "../../src/services/requests/KvStore.ts"
 export const names = ["n1", "n2", "n3"]
 
 /**
- * How far the cluster's encryption has progressed. Each of the first three stages includes the earlier
- * stages. A `plaintext` cluster seals nothing, but its members talk over TLS.
+ * How far the cluster's encryption has progressed. The second stage includes the first.
+ * A `plaintext` cluster seals nothing, but its members talk over TLS.
  */
-export type Stage = "state sealed" | "log sealed" | "members over TLS" | "plaintext"
+export type Stage = "log sealed" | "members over TLS" | "plaintext"
 
 /** Builds the default client that programs use, with this endpoint as its only seed. */
 export const clientAt = (endpoint: Endpoint.Endpoint) =>
@@ -35,8 +35,10 @@ export const start = Effect.fnUntraced(function* (stage: Stage, program?: string
   const leader = cluster.endpointOf(leaderName)
   // The admin client gets all endpoints, so that it survives an election.
   const admin = yield* PlainClient.connect(names.map(cluster.endpointOf))
-  if (stage !== "plaintext") yield* admin.enableStorageEnvelope
-  if (stage === "log sealed" || stage === "members over TLS") yield* admin.enableRaftEnvelope
+  if (stage !== "plaintext") {
+    yield* admin.enableStorageEnvelope
+    yield* admin.enableRaftEnvelope
+  }
   if (stage === "members over TLS" || stage === "plaintext") yield* admin.finishUpgrade
   return {
     ...cluster,
