@@ -19,6 +19,7 @@ import * as ScriptCommand from "../scripts/ScriptCommand.ts"
 import { summaryOf } from "../test/support/Summary.ts"
 import * as AskedProcess from "./AskedProcess.ts"
 import type { Stretch } from "./cluster/Callers.ts"
+import { failOnErrors } from "./cluster/Scenario.ts"
 import * as Turns from "./cluster/Turns.ts"
 import * as Service from "./shared/Service.ts"
 
@@ -121,18 +122,16 @@ const command = Command.make(
       cpuMillis: summaryOf(rounds.map(({ cpuMillis }) => cpuMillis)).median,
       errors: rounds.reduce((sum, { errors }) => sum + errors, 0)
     }))
+    yield* failOnErrors(results)
     if (json)
       return console.log(JSON.stringify({ found: results, openLogKibibytes: kibibytes, oldLog }))
     console.log(`an open log: ${kibibytes.toFixed(0)} KiB of heap`)
     console.log(
       `an old log, after ${saves} saves of 100 KiB: ${(oldLog.heapBytes / 2 ** 20).toFixed(1)} MiB, CPU ${oldLog.cpuMillis.toFixed(0)} ms to open`
     )
-    for (const { cpuMillis, errors, name, p50Millis, perSecond } of results) {
+    for (const { cpuMillis, name, p50Millis, perSecond } of results) {
       const cpu = `CPU ${cpuMillis.toFixed(2)} ms a call`
-      const errorNote = errors === 0 ? "" : `, ${errors} errors`
-      console.log(
-        `${name}: ${perSecond.toFixed(0)}/s, p50 ${p50Millis.toFixed(1)} ms, ${cpu}${errorNote}`
-      )
+      console.log(`${name}: ${perSecond.toFixed(0)}/s, p50 ${p50Millis.toFixed(1)} ms, ${cpu}`)
     }
   }, Effect.scoped)
 )

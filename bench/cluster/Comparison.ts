@@ -124,7 +124,7 @@ export const run = Effect.fnUntraced(function* (
   const cold: Load = { operation: "put", callers: 64, connections: "shared", seconds }
   const coldTitle = `${titleOf(cold)}, in the first ${warmSeconds} s of load`
   yield* compare(coldTitle, cold, Math.ceil(warmSeconds / seconds))
-  const answers: Array<object> = []
+  const answers: Array<{ readonly sides: ReadonlyArray<Round & { readonly name: string }> }> = []
   for (const row of orderOf(operations, rows)) {
     const load = { ...row, seconds }
     for (const side of sides) yield* side.run(load)

@@ -1,5 +1,6 @@
 /** The options, results and output lines that the scenarios of `npm run -s bench:cluster` share. */
-import type * as Effect from "effect/Effect"
+import * as Data from "effect/Data"
+import * as Effect from "effect/Effect"
 import type { Stretch } from "./Callers.ts"
 
 export interface Options {
@@ -22,6 +23,22 @@ export interface Found {
   /** The number of calls that failed even though their client retries. It must be 0. */
   readonly errors: number
   readonly firstFailure: string | undefined
+}
+
+export class CallsFailed extends Data.TaggedError("CallsFailed")<Found> {
+  override get message() {
+    return `${this.errors} calls have failed, the first one: ${this.firstFailure}`
+  }
+}
+
+/** Fails if a call has failed in any of the compared setups. */
+export function failOnErrors(
+  results: ReadonlyArray<{ readonly name: string; readonly errors: number }>
+): Effect.Effect<void, CallsFailed> {
+  const first = results.find(({ errors }) => errors > 0)
+  if (first === undefined) return Effect.void
+  const errors = results.reduce((sum, result) => sum + result.errors, 0)
+  return Effect.fail(new CallsFailed({ errors, firstFailure: `at ${first.name}` }))
 }
 
 /** `reference` is the rate, in calls per second, to compare the interval with. */

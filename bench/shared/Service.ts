@@ -17,6 +17,7 @@ import { KvStore } from "../../src/services/requests/KvStore.ts"
 import { summaryOf } from "../../test/support/Summary.ts"
 import * as Callers from "../cluster/Callers.ts"
 import * as Footprint from "../cluster/Footprint.ts"
+import { CallsFailed } from "../cluster/Scenario.ts"
 import * as Turns from "../cluster/Turns.ts"
 
 export interface Options {
@@ -38,6 +39,8 @@ const makePlace = Effect.fnUntraced(function* (url: string) {
   let count = 0
   const empty = (): ReadonlyArray<string> => ["--data-dir", join(directory, String(count++))]
   return {
+    /** Returns the flags for a new data directory. */
+    empty,
     onDisk: Effect.suspend(() =>
       NodeProcess.start([...common, ...empty(), "--name", "n1"], launch)
     ),
@@ -87,6 +90,7 @@ const compareRates = Effect.fnUntraced(function* (place: Place, options: Options
     console.log(
       `${name} of ${callers} callers: ${database.toFixed(0)}/s in the database, ${disk.toFixed(0)}/s on disk, ratio ${(database / disk).toFixed(2)}, ${errors} errors`
     )
+    if (errors > 0) return yield* new CallsFailed({ errors, firstFailure: name })
   }
 }, Effect.scoped)
 
@@ -158,11 +162,12 @@ const measureMemory = Effect.fnUntraced(function* (place: Place, keyCount: numbe
 
 const largeValueBytes = 128 * 1024
 
-/** Writes a large store three times. A standby then takes over, while the compaction still lags behind. */
+/** Writes a large store three times. A standby takes over while the compaction lags behind, and restarts. */
 const measureLargeStore = Effect.fnUntraced(function* (place: Place, { mebibytes }: Options) {
   const holder = yield* place.instance("large")
   const store = yield* storeOf(holder)
-  const standby = yield* place.instance("large")
+  const cache = place.empty()
+  const standby = yield* place.instance("large", cache)
   yield* standby.said(/event=StandingBy/)
   const value = randomBytes(largeValueBytes)
   const puts = Array.from({ length: (mebibytes * 2 ** 20) / largeValueBytes }, (_, at) =>
@@ -178,6 +183,13 @@ const measureLargeStore = Effect.fnUntraced(function* (place: Place, { mebibytes
   const takeover = yield* withPeak(standby, secondsOf(standby.firstLine))
   console.log(
     `a directory, ${mebibytes} MiB written three times: at most ${writing.mebibytes} MiB anonymous; takeover after SIGKILL: ${takeover.result.toFixed(1)} s, at most ${takeover.mebibytes} MiB`
+  )
+  standby.kill("SIGTERM")
+  yield* standby.end
+  const restarted = yield* place.instance("large", cache)
+  const restart = yield* withPeak(restarted, secondsOf(restarted.firstLine))
+  console.log(
+    `restart with its cache: ${restart.result.toFixed(1)} s, at most ${restart.mebibytes} MiB`
   )
 }, Effect.scoped)
 
