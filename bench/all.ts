@@ -1,7 +1,7 @@
 /**
  * `npm run -s bench`: runs every command of docs/reference/performance.md, which is their only list.
  *
- * It runs nothing if etcd, its Go client or PostgreSQL is missing. Proof: `test/bench/Steps.test.ts`.
+ * It runs nothing if etcd, its Go client or PostgreSQL is missing. Proof: `test/scripts/Bench.test.ts`.
  */
 import { readFileSync } from "node:fs"
 import { availableParallelism, cpus } from "node:os"
@@ -11,10 +11,10 @@ import * as Command from "effect/cli/Command"
 import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
 import * as Postgres from "../scripts/processes/Postgres.ts"
+import * as Steps from "../scripts/processes/Steps.ts"
 import * as ScriptCommand from "../scripts/ScriptCommand.ts"
 import { version } from "../src/domain/Version.ts"
 import * as EtcdCluster from "./cluster/EtcdCluster.ts"
-import * as Steps from "./Steps.ts"
 
 class SoftwareMissing extends Data.TaggedError("SoftwareMissing")<{ readonly message: string }> {}
 

@@ -1,9 +1,8 @@
-/** Reads the commands of a page, and runs them in turn. Proof: `test/bench/Steps.test.ts`. */
+/** Reads the commands of a page, and runs them in turn. Proof: `test/scripts/Bench.test.ts`. */
 import { spawn } from "node:child_process"
 import { join } from "node:path"
 import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
-import type { Tell } from "./cluster/Scenario.ts"
 
 export interface Step {
   /** The heading of the section that publishes the figures. */
@@ -20,7 +19,7 @@ export class StepsFailed extends Data.TaggedError("StepsFailed")<{
   }
 }
 
-const root = join(import.meta.dirname, "..")
+const root = join(import.meta.dirname, "../..")
 const stepMillisMax = 60 * 60_000
 
 /** Each line of the page that begins with `npm run` is a step. */
@@ -33,7 +32,10 @@ export const parse = (page: string): ReadonlyArray<Step> =>
   })
 
 /** Runs every step, even after one has failed. The commands print to this process's stdout and stderr. */
-export const run = (steps: ReadonlyArray<Step>, say: Tell): Effect.Effect<void, StepsFailed> =>
+export const run = (
+  steps: ReadonlyArray<Step>,
+  say: (line: string) => Effect.Effect<void>
+): Effect.Effect<void, StepsFailed> =>
   Effect.gen(function* () {
     const startedAt = performance.now()
     const commands: Array<string> = []

@@ -2,8 +2,8 @@
 import { readFileSync } from "node:fs"
 import { expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
-import * as Steps from "../../bench/Steps.ts"
 import * as ProgramRun from "../../scripts/processes/ProgramRun.ts"
+import * as Steps from "../../scripts/processes/Steps.ts"
 
 const page = readFileSync("docs/reference/performance.md", "utf8")
 
