@@ -8,7 +8,7 @@
  * grow only a little between collections. To save memory, that limit is relaxed only while the heap is small.
  * The second limit applies to buffers, of which a busy leader allocates 64 MiB in half a second. The module
  * also caps the young generation, which would otherwise hold over 100 MiB of garbage.
- * Proof: `GcTuning.test.ts`; docs/reference/performance.md has the measurements.
+ * Proof: `GcTuning.test.ts`.
  */
 import { getHeapSpaceStatistics, getHeapStatistics, setFlagsFromString } from "node:v8"
 import * as Effect from "effect/Effect"
