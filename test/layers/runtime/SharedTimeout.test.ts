@@ -24,10 +24,13 @@ const counted = Effect.gen(function* () {
       )
     })
   const scope = yield* Scope.fork(yield* Effect.scope)
-  const timeoutOrElse = yield* SharedTimeout.make(100).pipe(
-    Effect.provideService(Clock.Clock, Object.assign(Object.create(testClock), { sleep })),
-    Scope.provide(scope)
-  )
+  const shared = yield* Scope.provide(SharedTimeout.make(100), scope)
+  const clock = Object.assign(Object.create(testClock), { sleep })
+  // Only the time-out sleeps on the counting clock.
+  const timeoutOrElse: SharedTimeout.SharedTimeout = (effect, orElse) =>
+    shared(Effect.provideService(effect, Clock.Clock, testClock), orElse).pipe(
+      Effect.provideService(Clock.Clock, clock)
+    )
   return { close: Scope.close(scope, Exit.void), timeoutOrElse, timers }
 })
 
@@ -87,6 +90,33 @@ describe("a shared time-out", () => {
       ]
       yield* TestClock.adjust(150)
       expect(yield* Fiber.joinAll(ends)).toEqual([50, 150, 100])
+    })
+  )
+
+  it.effect("follows the clock of each caller, whichever clock made it", () =>
+    Effect.gen(function* () {
+      const timeoutOrElse = yield* SharedTimeout.make(100)
+      const call = timeoutOrElse(Effect.never, late)
+      const ownClock = yield* TestClock.make()
+      const first = yield* start(call)
+      const second = yield* start(Effect.provideService(call, Clock.Clock, ownClock))
+      yield* ownClock.adjust(100)
+      expect([first.pollUnsafe(), second.pollUnsafe()]).toEqual([undefined, Exit.succeed("late")])
+      yield* TestClock.adjust(100)
+      expect(yield* Fiber.join(first)).toBe("late")
+    })
+  )
+
+  it.effect("goes on after a program's callback has thrown at a late call", () =>
+    Effect.gen(function* () {
+      const { timeoutOrElse } = yield* counted
+      const call = timeoutOrElse(Effect.never, late)
+      const [first, second] = [Effect.runFork(call), yield* start(call)]
+      first.addObserver(() => {
+        throw new Error("the program's own bug")
+      })
+      yield* TestClock.adjust(100)
+      expect(second.pollUnsafe()).toEqual(Exit.succeed("late"))
     })
   )
 
