@@ -13,7 +13,7 @@ it("a simulated cluster of three nodes keeps every invariant and acknowledges wr
   const findings = await run(3, seeds)
   expect(violations(3, findings)).toEqual([])
   expect(findings.every(({ acknowledged }) => acknowledged > 0)).toBe(true)
-  expect(findings.flatMap(({ reached }) => reached.map(([what]) => what))).toContain(
-    "syncGroupOfSeveral"
+  expect(findings.flatMap(({ reached }) => reached.map(([what]) => what))).toEqual(
+    expect.arrayContaining(["syncGroupOfSeveral", "snapshotInstalled", "sealedSnapshot"])
   )
 })

@@ -1,6 +1,6 @@
 /**
- * Leaves out a follower's answer to an append that brought only a new commit index (SPEC §9). That answer
- * would repeat the previous acknowledgement, and wake the leader for nothing.
+ * Leaves out a follower's answer to an append that brought a new commit index, but no new entry (SPEC §9).
+ * That answer would repeat the previous acknowledgement, and wake the leader for nothing.
  *
  * If the previous acknowledgement was lost, the leader sends another append after each heartbeat. The
  * follower's commit index cannot pass the end of its log, so it soon stands still, and the follower answers.
