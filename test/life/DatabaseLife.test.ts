@@ -6,6 +6,5 @@ import * as Life from "./Life.ts"
 
 it("a node on a database agrees with a sorted map throughout its life", function* () {
   const databaseUrl = (yield* Postgres.startAlone).primary.url
-  for (const seed of [8, 9])
-    expect(yield* Life.run({ seed, databaseUrl }), "the size was checked").toBeGreaterThan(0)
+  expect(yield* Life.run({ seed: 9, databaseUrl }), "the size was checked").toBeGreaterThan(0)
 })

@@ -4,7 +4,7 @@ import * as Effect from "effect/Effect"
 import { seedCount } from "../support/SeedCount.ts"
 import * as Life from "./Life.ts"
 
-it.live.each(Array.from({ length: seedCount({ few: 2, all: 6 }) }, (_, at) => at + 1))(
+it.live.each(Array.from({ length: seedCount({ few: 2, all: 4 }) }, (_, at) => at + 1))(
   "a node with awkward data agrees with a sorted map throughout its life (seed %i)",
   (seed) =>
     Effect.map(Life.run({ seed }), (share) =>

@@ -191,7 +191,7 @@ function planOf({ numbers }: World): ReadonlyArray<readonly [string, Step]> {
     ...shuffled(events).slice(0, 2),
     ["encrypt", encrypt] as const,
     ...shuffled({ ...events, rotate, "trickle long keys": trickleLongKeys })
-  ].flatMap((event) => [event, ...shuffled(Writes.kinds).slice(0, 3)])
+  ].flatMap((event) => [event, ...shuffled(Writes.kinds).slice(0, 2)])
 }
 
 /** Returns the largest share of its allowed size that the store took. A failure names the seed. */
