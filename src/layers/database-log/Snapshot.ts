@@ -5,7 +5,6 @@
  * decrypt the saved state can also decrypt the file.
  * Proof: `test/layers/node/SharedSealing.test.ts`.
  */
-import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import * as Result from "effect/Result"
@@ -22,6 +21,7 @@ import type { Snapshot } from "../../services/database-log/SharedLog.ts"
 import { SharedSealing } from "../../services/database-log/SharedSealing.ts"
 import { Keystore } from "../../services/encryption/Keystore.ts"
 import * as SnapshotSource from "../engine/SnapshotSource.ts"
+import * as WallClock from "../runtime/WallClock.ts"
 
 export type Needs = SharedSealing | SnapshotSource.Needs
 
@@ -58,7 +58,7 @@ const seal = Effect.fnUntraced(function* (source: SnapshotSource.SnapshotSource)
   const head: SnapshotFile.Head = {
     level: source.level,
     clusterId,
-    savedAtMillis: yield* Clock.currentTimeMillis,
+    savedAtMillis: yield* WallClock.nowMillis,
     index: source.snapshot.index,
     revision: source.revision,
     slot: { keyId: key.id, wrapped },

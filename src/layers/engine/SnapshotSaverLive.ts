@@ -7,7 +7,6 @@
  * Memory use must not grow with the size of the state.
  * Proof: `test/e2e/Snapshot.test.ts`.
  */
-import * as Clock from "effect/Clock"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
@@ -28,6 +27,7 @@ import { Sidecar } from "../../services/engine/Sidecar.ts"
 import { SnapshotSaver } from "../../services/engine/SnapshotSaver.ts"
 import { StateStore } from "../../services/storage/StateStore.ts"
 import { Telemetry } from "../../services/telemetry/Telemetry.ts"
+import * as WallClock from "../runtime/WallClock.ts"
 import * as SnapshotSource from "./SnapshotSource.ts"
 
 type Parts = ClusterKey | Keystore | Boot | Sidecar | SnapshotSource.Needs | Telemetry
@@ -47,7 +47,7 @@ const saveDurable = Effect.gen(function* () {
   const fileKey = keystore.hasKek
     ? yield* keystore.drawFileKey(clusterId, wrappedSibling)
     : undefined
-  const savedAtMillis = yield* Clock.currentTimeMillis
+  const savedAtMillis = yield* WallClock.nowMillis
   const slot = fileKey && { keyId: fileKey.key.id, wrapped: fileKey.wrapped }
   const { index } = snapshot
   const place = { level, clusterId, savedAtMillis, index, revision }

@@ -16,6 +16,7 @@ import { AppliedState } from "../../services/engine/AppliedState.ts"
 import { MemberConnection } from "../../services/front/MemberConnection.ts"
 import * as MonotonicClock from "../runtime/MonotonicClock.ts"
 import * as Survey from "../runtime/Survey.ts"
+import * as WallClock from "../runtime/WallClock.ts"
 
 export interface ClusterClock {
   readonly ownMillis: () => number
@@ -68,7 +69,7 @@ export const make: Effect.Effect<ClusterClock, never, AppliedState | Boot> = Eff
     const { memberId: self } = yield* Boot
     const monotonicMillis = yield* MonotonicClock.now
     const isWanted = yield* Latch.make(false)
-    const ownMillis = (): number => Math.max(0, Math.floor(clock.currentTimeMillisUnsafe()))
+    const ownMillis = (): number => WallClock.nowMillisUnsafe(clock)
     const ownOffset = (): number => ownMillis() - monotonicMillis()
     const isOwnClockNear = (offset: number): boolean =>
       Math.abs(ownOffset() - offset) <= ClockVote.toleranceMillis

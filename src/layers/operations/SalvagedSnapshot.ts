@@ -5,7 +5,6 @@
  * Proof: `test/layers/operations/SkipDamaged.test.ts`.
  */
 
-import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"
 import * as Stream from "effect/Stream"
@@ -23,6 +22,7 @@ import { SnapshotEncoder, type TableRow } from "../../domain/snapshot/SnapshotSt
 import { behind, type StateReader, type Table } from "../../domain/state/StateTransaction.ts"
 import { Keystore } from "../../services/encryption/Keystore.ts"
 import { attempt } from "../runtime/SynchronousFailure.ts"
+import * as WallClock from "../runtime/WallClock.ts"
 import * as Rescue from "./Rescue.ts"
 
 /** Returns the file's bytes and its position in the log. The losses are complete once the bytes end. */
@@ -61,7 +61,7 @@ export const open = Effect.fnUntraced(function* (
     if (areNamed && lost.length < lostCount) lost.push({})
     yield* soundRows(source, "leases", [])
   }
-  const frames = framesOf(state, rows(), yield* Clock.currentTimeMillis)
+  const frames = framesOf(state, rows(), yield* WallClock.nowMillis)
   const bytes = Stream.fromIteratorSucceed(frames, 1)
   return { bytes, state, losses: () => ({ lost, lostCount, lostRecords }) }
 })
