@@ -77,6 +77,7 @@ export class FakeLeader {
   readonly asked: Array<Candidate> = []
   incapable: CapabilityReason | undefined
   whenAsked: () => void = () => {}
+  whenConfirming: () => void = () => {}
   /** The membership changes and registrations so far, in order. */
   readonly steps: Array<string> = []
   /** A membership change waits for this effect before it is applied. */
@@ -167,6 +168,7 @@ export class FakeLeader {
         return () => {}
       },
       readIndex: Effect.sync(() => {
+        this.whenConfirming()
         this.heartbeatCount += 1
         for (const peer of [2, 3]) {
           if (this.disconnected.has(peer) || this.frozen.has(peer)) continue

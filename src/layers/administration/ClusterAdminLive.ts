@@ -55,7 +55,11 @@ const make = Effect.gen(function* () {
       yield* leading
       const state = facts()
       const { id } = yield* Effect.fromResult(Administration.transferee(state, nodeName))
-      if (id === state.self) return { id }
+      if (id === state.self) {
+        // A deposed leader may not know it yet, so a majority must confirm that this node leads.
+        yield* Effect.andThen(engine.readIndex, leading)
+        return { id }
+      }
       yield* Effect.catchTag(engine.transferLeadership(id), "TransferFailed", ({ reason }) =>
         Effect.fail(
           new LeadershipTransferFailed({

@@ -285,6 +285,18 @@ describe("a leader that handles membership requests", () => {
     )
   )
 
+  it.effect("a deposed leader that has not noticed yet refuses a transfer to itself", () =>
+    withLeader((leader, admin) =>
+      Effect.gen(function* () {
+        leader.whenConfirming = () => {
+          leader.intake = { _tag: "Shut", reason: new NotLeader({ leader: 2 }) }
+        }
+        const failure = yield* Effect.flip(admin.transferLeadership(name(1)))
+        assert.strictEqual(failure._tag, "NotLeader")
+      })
+    )
+  )
+
   it.effect("lists the members with their addresses, connections and lag", () =>
     withLeader((leader, admin) =>
       Effect.sync(() => {
