@@ -5,6 +5,9 @@
  * is *noted* and the row is copied again. If a row changes before the cursor reaches it, the scan reads the
  * new value. No change is missed, so the copy equals the state once the scan is complete and no noted keys
  * remain.
+ *
+ * Each change adds at most its own weight to the remaining work, and twice that weight to the copy's *debt*.
+ * So a copy that keeps paying its debt ends, however fast the state changes.
  * Proof: `test/domain/snapshot/StateCopy.test.ts`.
  */
 import type { Changes } from "../state/Changes.ts"
@@ -24,6 +27,11 @@ export type Verify = (table: Table, row: Row) => void
 /** Rows are read in pages. A page is kept small, because reading it blocks the thread that serves users. */
 const pageBytesMax = 256 * 1024
 const pageRowsMax = 1024
+/** A row weighs its bytes plus this many, so that every full page weighs about the same. */
+const rowBytes = pageBytesMax / pageRowsMax
+const debtFactor = 2
+/** How far a copy can pay ahead. A burst of changes within this credit causes no debt. */
+const creditBytesMax = 64 * pageBytesMax
 
 /** The progress of one copy of the state. Mutable. */
 export class StateCopy {
@@ -36,6 +44,8 @@ export class StateCopy {
   private readonly noted = new Map<Table, Set<string>>()
   /** The number of rows that must be copied again. */
   notedCount = 0
+  /** The weight of the rows that the copy must read to stay ahead of the changes. A credit is negative. */
+  debtBytes = -creditBytesMax
 
   /** `reader` must return the latest state every time it is read. `verify` throws at a damaged row. */
   constructor(reader: StateReader, verify: Verify = () => {}) {
@@ -48,11 +58,17 @@ export class StateCopy {
     return this.tableAt === tablesInOrder.length
   }
 
+  /** True while the rows that were read equal the state. */
+  get isEqual(): boolean {
+    return this.isThrough && this.notedCount === 0
+  }
+
   /**
    * If a commit has changed rows that the scan has already passed, marks those rows to be copied again. Call
    * this for each commit, before copying more rows.
    */
   changed(changes: Changes): void {
+    this.debtBytes += debtFactor * (changes.bytes + changes.count * rowBytes)
     changes.forEach((table, text) => {
       if (!this.isBehind(table, text)) return
       let keys = this.noted.get(table)
@@ -76,7 +92,7 @@ export class StateCopy {
     this.from = last && behind(last.key)
     this.fromText = this.from === undefined ? "" : keyText(this.from)
     if (last === undefined) this.tableAt += 1
-    return rows.map(({ key, value }) => ({ table, key, value }))
+    return rows.map(({ key, value }) => this.pay({ table, key, value }))
   }
 
   /** Returns the next page of rows that must be copied again, with their current values. */
@@ -91,11 +107,17 @@ export class StateCopy {
         const key = Buffer.from(text, "latin1")
         const value = this.reader.get(table, key)
         if (value !== undefined) this.verify(table, { key, value })
-        rows.push({ table, key, value })
+        rows.push(this.pay({ table, key, value }))
         bytes += key.length + (value?.length ?? 0)
       }
     }
     return rows
+  }
+
+  private pay(row: CopiedRow): CopiedRow {
+    const weight = row.key.length + (row.value?.length ?? 0) + rowBytes
+    this.debtBytes = Math.max(-creditBytesMax, this.debtBytes - weight)
+    return row
   }
 
   private isBehind(table: Table, text: string): boolean {

@@ -2,9 +2,9 @@
  * Scrubs the state: copies it into a new file while the node keeps applying entries, then switches to the new
  * file (SPEC §18).
  *
- * Rows that change during the copy are copied again. Once only a few changed rows remain, the engine is
- * paused, and those rows are copied. A single commit to the log environment then switches the node to the new
- * file.
+ * Rows that change during the copy are copied again. If they change too fast, the engine is paused briefly
+ * after each of its rounds, so the copy always ends. A last pause copies the rest, and a single commit to the
+ * log environment then switches the node to the new file.
  *
  * The copy misses no change, so the switch never takes the node back to an older state. Memory use does not
  * depend on the size of the state. Proof: `test/layers/cleanup/StateScrub.test.ts`.
@@ -15,6 +15,7 @@ import * as ReplicatedState from "../../domain/apply/ReplicatedState.ts"
 import type { RecordCorrupted } from "../../domain/bytes/Errors.ts"
 import type { NodeStopped, SpaceLow } from "../../domain/engine/Errors.ts"
 import type { GroupId, StateGeneration } from "../../domain/Ids.ts"
+import * as Limits from "../../domain/Limits.ts"
 import * as CopyCheck from "../../domain/snapshot/CopyCheck.ts"
 import type { StateDamaged } from "../../domain/snapshot/Errors.ts"
 import { tablesInOrder } from "../../domain/snapshot/SnapshotStream.ts"
@@ -24,28 +25,15 @@ import type { StateReader } from "../../domain/state/StateTransaction.ts"
 import { RaftEngine } from "../../services/engine/RaftEngine.ts"
 import { RaftLogStore } from "../../services/storage/RaftLogStore.ts"
 import { type Staging, StateStore } from "../../services/storage/StateStore.ts"
-import * as MonotonicClock from "../runtime/MonotonicClock.ts"
 import * as TimeSlice from "../runtime/TimeSlice.ts"
 
-/** Once at most this many rows are left to copy, the scrub pauses the engine and copies the rest. */
-const restCountMax = 256
 /**
  * A row that changes after it was copied must be copied again. When this many changed rows have piled up, the
  * scrub interrupts its scan to copy them.
  */
 const notedCountSoft = 32_768
-/**
- * The scrub gives up if more than this many rows wait to be copied again. Such a backlog means that rows
- * change faster than the scrub can copy them.
- */
-const notedCountMax = 1_048_576
-/** The time limit for copying the changed rows again, counted from the end of the scan. */
-const catchUpMillisMax = 120_000
-
-/** The scrub gave up, because rows changed faster than it could copy them. The old state stays in use. */
-export interface Outpaced {
-  readonly _tag: "Outpaced"
-}
+/** How much of an old debt one pause of the engine pays. A large debt is spread over many pauses. */
+const instalmentBytes = Limits.mebibyte
 
 /** The scrub gave up, because a snapshot has replaced the state or is about to replace it. */
 export interface Replaced {
@@ -55,7 +43,6 @@ export interface Replaced {
 type Failure =
   | DataDirectoryFailure
   | NodeStopped
-  | Outpaced
   | RecordCorrupted
   | Replaced
   | SpaceLow
@@ -75,26 +62,41 @@ export const requireWhole: Effect.Effect<void, StateDamaged, StateStore> = Effec
   }
 }).pipe(Effect.scoped)
 
-/** Copies rows until the remainder is small enough to copy while the engine is paused. */
+/**
+ * Copies rows until the copy has once been equal to the state. The copy pays a debt while the engine is
+ * paused. Each pause pays for the changes since the previous pause, and one instalment of the rest.
+ */
 const copyBulk = Effect.fnUntraced(function* (
   copy: StateCopy,
   staging: Staging,
   onProgress: (rowCount: number) => void
 ) {
+  const { betweenRounds } = yield* RaftEngine
   const turn = yield* TimeSlice.make
-  const nowMillis = yield* MonotonicClock.now
-  let scanEndedAt: number | undefined
-  while (!copy.isThrough || copy.notedCount > restCountMax) {
+  const copyPage = Effect.gen(function* () {
+    yield* turn.pause
     const isRecopy = copy.isThrough || copy.notedCount >= notedCountSoft
     const rows = yield* read(() => turn.portion(() => (isRecopy ? copy.again() : copy.next())))
     yield* staging.write(rows)
     if (!isRecopy) onProgress(rows.length)
-    if (copy.isThrough) scanEndedAt ??= nowMillis()
-    const isLate = scanEndedAt !== undefined && nowMillis() - scanEndedAt > catchUpMillisMax
-    if (isLate || copy.notedCount > notedCountMax) {
-      return yield* Effect.fail<Outpaced>({ _tag: "Outpaced" })
+  })
+  /** Returns whether the copy is equal to the state. */
+  const payDownTo = Effect.fnUntraced(function* (debtBytes: number) {
+    while (copy.debtBytes > debtBytes && !copy.isEqual) yield* copyPage
+    return copy.isEqual
+  })
+  let unpaidBytes = 0
+  while (!copy.isEqual) {
+    if (copy.debtBytes <= 0) {
+      yield* copyPage
+      continue
     }
-    yield* turn.pause
+    unpaidBytes = Math.max(0, (unpaidBytes || copy.debtBytes) - instalmentBytes)
+    // `betweenRounds` would stop the node at any failure.
+    const payment = yield* betweenRounds(Effect.result(payDownTo(unpaidBytes)))
+    if (yield* Effect.fromResult(payment)) return
+    // Without this, the engine would run the next pause before its next round.
+    yield* Effect.yieldNow
   }
 })
 

@@ -150,9 +150,10 @@ const progressOf = (client: Client, wait: Waiting): Effect.Effect<string> =>
   wait.waitsFor === "answer"
     ? Effect.succeed(textOf(wait))
     : Effect.map(statusesOf(client, wait.nodeNames), (statuses) => {
-        const counts = statuses.map(({ lastIndex, scrub, snapshotReceivedBytes }) =>
-          wait.waitsFor === "catchUp" ? [lastIndex, snapshotReceivedBytes] : scrub?.seenCount
-        )
+        const counts = statuses.map((status) => {
+          if (wait.waitsFor === "catchUp") return [status.lastIndex, status.snapshotReceivedBytes]
+          return status.scrubWaitsFor === "catchUp" ? status.appliedIndex : status.scrub?.seenCount
+        })
         return `${textOf(wait)}: ${counts.join()}`
       })
 

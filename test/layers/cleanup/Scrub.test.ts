@@ -3,17 +3,23 @@ import { describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Fiber from "effect/Fiber"
+import * as TestClock from "effect/testing/TestClock"
 import { keyIdOf } from "../../../src/domain/audit/EntrySealing.ts"
+import type { LogIndex } from "../../../src/domain/Ids.ts"
 import * as Position from "../../../src/domain/raft/Position.ts"
 import { MemoryDisk } from "../../../src/layers/storage/MemoryDisk.ts"
 import { Scrub } from "../../../src/services/cleanup/Scrub.ts"
 import { EncryptionAdmin } from "../../../src/services/encryption/EncryptionAdmin.ts"
 import { RaftEngine } from "../../../src/services/engine/RaftEngine.ts"
+import { NodeStatus } from "../../../src/services/node/NodeStatus.ts"
 import { RaftLogStore } from "../../../src/services/storage/RaftLogStore.ts"
+import { StateStore } from "../../../src/services/storage/StateStore.ts"
 import { start } from "../../support/Fibers.ts"
-import { inTime } from "../../support/FrontedCluster.ts"
+import { elected, inTime } from "../../support/FrontedCluster.ts"
 import { memoryNode } from "../../support/MemoryNode.ts"
 import { cutOver, enableStorage, get, put, ready } from "../../support/NodeCalls.ts"
+import { swap } from "../../support/SwappedLayers.ts"
+import { TestCluster } from "../../support/TestCluster.ts"
 
 const scrub = (again = false) => Effect.flatMap(Scrub, ({ run }) => run({ again }))
 
@@ -136,14 +142,73 @@ describe("a scrub, which rewrites a node's files to remove old plaintext,", () =
     })
   })
 
-  it.effect(
-    "fails with the reason `outpaced` if the log is still too large to copy after its compaction",
-    () =>
+  it.effect("waits for as long as a log that is too large shrinks, and shows that wait", () =>
+    Effect.gen(function* () {
+      yield* inTime(sealed)
+      const node = yield* NodeStatus
+      let mebibytes = 52
+      Object.assign(yield* RaftLogStore, { bytes: () => mebibytes << 20 })
+      const scrubbing = yield* start(scrub())
+      for (; mebibytes > 48; mebibytes--) {
+        yield* TestClock.adjust("20 seconds")
+        expect(node.read().scrubWaitsFor).toBe("catchUp")
+      }
+      expect(yield* inTime(Fiber.join(scrubbing))).toMatchObject({ wasClean: false })
+      expect(node.read().scrubWaitsFor).toBeUndefined()
+    }).pipe(Effect.provide(memoryNode({ disk: new MemoryDisk() })))
+  )
+
+  it.effect("fails with the reason `outpaced` if a log that is too large does not shrink", () =>
+    Effect.gen(function* () {
+      yield* inTime(sealed)
+      Object.assign(yield* RaftLogStore, { bytes: () => 49 << 20 })
+      expect(yield* inTime(Effect.flip(scrub()), 90_000)).toMatchObject({ reason: "outpaced" })
+      expect((yield* Scrub).readiness().isClean).toBe(false)
+    }).pipe(Effect.provide(memoryNode({ disk: new MemoryDisk() })))
+  )
+
+  it.effect.each([
+    { snapshotCount: 3, outcome: { success: { wasClean: false } } },
+    { snapshotCount: 4, outcome: { failure: { reason: "behind" } } }
+  ])(
+    "starts again, at most three times, if a snapshot arrives during the copy: $snapshotCount snapshots",
+    ({ outcome, snapshotCount }) => {
+      let copyCount = 0
+      const overtaken = swap(StateStore, (store) => ({
+        ...store,
+        stage: Effect.map(store.stage, (staging) =>
+          Object.assign(staging, { isFirst: () => ++copyCount > snapshotCount })
+        )
+      }))
+      return Effect.gen(function* () {
+        const { cluster } = yield* elected({ swaps: () => [overtaken] })
+        const renewal = Effect.flatMap(Scrub, ({ run }) =>
+          run({ again: true, through: 1 as LogIndex })
+        )
+        expect(yield* inTime(cluster.on("n2", Effect.result(renewal)))).toMatchObject(outcome)
+      })
+    }
+  )
+
+  it.effect.each([
+    { readMillis: [0, 4_000, 3_000, 2_000, 1_000, 400], isPrompt: true },
+    { readMillis: [0, ...Array.from({ length: 20 }, () => 900)], isPrompt: false }
+  ])(
+    "ends only when the node has worked off its backlog, or gets no faster: $isPrompt",
+    ({ isPrompt, readMillis }) =>
       Effect.gen(function* () {
-        yield* inTime(sealed)
-        Object.assign(yield* RaftLogStore, { bytes: () => 49 << 20 })
-        expect(yield* inTime(Effect.flip(scrub()))).toMatchObject({ reason: "outpaced" })
-        expect((yield* Scrub).readiness().isClean).toBe(false)
-      }).pipe(Effect.provide(memoryNode({ disk: new MemoryDisk() })))
+        const remaining = [...readMillis]
+        const slowReads = swap(RaftEngine, (engine) => ({
+          ...engine,
+          readIndex: Effect.suspend(() => Effect.delay(engine.readIndex, remaining.shift()!))
+        }))
+        const cluster = new TestCluster({ founders: ["n1"], swaps: () => [slowReads] })
+        yield* Effect.acquireRelease(inTime(cluster.startAll()), () => cluster.stop("n1"))
+        const renewal = Effect.flatMap(Scrub, ({ run }) =>
+          run({ again: true, through: 1 as LogIndex })
+        )
+        yield* inTime(cluster.on("n1", Effect.andThen(ready, renewal)))
+        expect(remaining.length === 0).toBe(isPrompt)
+      })
   )
 })

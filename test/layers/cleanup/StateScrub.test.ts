@@ -8,7 +8,6 @@ import * as Exit from "effect/Exit"
 import * as Layer from "effect/Layer"
 import * as Scope from "effect/Scope"
 import * as Semaphore from "effect/Semaphore"
-import * as TestClock from "effect/testing/TestClock"
 import * as DiskScan from "../../../scripts/processes/DiskScan.ts"
 import type { LogIndex, Term } from "../../../src/domain/Ids.ts"
 import * as StateScrub from "../../../src/layers/cleanup/StateScrub.ts"
@@ -232,29 +231,52 @@ describe("the scrub that copies the state into a new file", () => {
       })
   )
 
-  it.effect(
-    "fails with Outpaced, and keeps the old file, if new writes arrive faster than it copies for minutes",
-    () =>
-      Effect.gen(function* () {
-        yield* prepare
-        const store = yield* StateStore
-        let minutes = 0
-        const busyMinute = Effect.suspend(() => {
-          if (++minutes > 100) return Effect.void
-          store.transact((transaction) => {
-            for (let at = 0; at < 300; at++)
-              transaction.put("kv", Buffer.from(`busy-${at}`), Buffer.of(minutes))
-          })
-          return TestClock.adjust("1 minute")
+  it.effect.each([
+    { writer: "adds keys that sort last", keyOf: (count: number) => `z-${1e9 + count}` },
+    { writer: "adds keys that sort first", keyOf: (count: number) => `a-${1e9 - count}` },
+    { writer: "overwrites keys", keyOf: (count: number) => `a-${count % 300}` }
+  ])("ends in short pauses of the engine beside a faster writer that $writer", ({ keyOf }) =>
+    Effect.gen(function* () {
+      yield* prepare
+      const store = yield* StateStore
+      const value = Buffer.alloc(65_536)
+      let writeCount = 0
+      /** Changes 2 MiB, which is eight pages of the copy. */
+      const round = Effect.sync(() => {
+        expect(writeCount).toBeLessThan(2_000)
+        store.transact((transaction) => {
+          for (let at = 0; at < 32; at++)
+            transaction.put("kv", Buffer.from(keyOf(writeCount++)), value)
         })
-        const stage = Effect.map(store.stage, (staging) => {
-          const write = staging.write.bind(staging)
-          const writeSlowly: typeof write = (rows) => Effect.tap(write(rows), busyMinute)
-          return Object.assign(staging, { write: writeSlowly })
+      })
+      let pausedPageCount: number | undefined
+      const pauses: Array<number> = []
+      const betweenRounds = <A>(work: Effect.Effect<A, EngineFailure>) =>
+        Effect.gen(function* () {
+          yield* round
+          pausedPageCount = 0
+          const result = yield* Effect.orDie(work)
+          pauses.push(pausedPageCount)
+          pausedPageCount = undefined
+          return result
         })
-        const renewal = Effect.provideService(renewed, StateStore, { ...store, stage })
-        expect(yield* Effect.flip(renewal)).toEqual({ _tag: "Outpaced" })
-        expect(store.generation()).toBe(0)
-      }).pipe(Effect.provide(memoryStores(new MemoryDisk())))
+      const afterPage = Effect.suspend(() =>
+        pausedPageCount === undefined ? round : Effect.succeed(pausedPageCount++)
+      )
+      const stage = Effect.map(store.stage, (staging) => {
+        const write = staging.write.bind(staging)
+        const writeSlowly: typeof write = (rows) => Effect.tap(write(rows), afterPage)
+        return Object.assign(staging, { write: writeSlowly })
+      })
+      yield* StateScrub.renew(groupId).pipe(
+        Effect.provideService(StateStore, { ...store, stage }),
+        Effect.provideService(RaftEngine, { betweenRounds } as RaftEngine["Service"])
+      )
+      expect(store.generation()).toBe(1)
+      const keys = new Set(Array.from({ length: writeCount }, (_, at) => keyOf(at)))
+      expect([...keys].filter((key) => !store.reader.get("kv", Buffer.from(key)))).toEqual([])
+      // Twice the round, one instalment of four pages, and the ends of the tables.
+      expect(Math.max(...pauses)).toBeLessThanOrEqual(2 * 8 + 4 + 8)
+    }).pipe(Effect.provide(memoryStores(new MemoryDisk())))
   )
 })
