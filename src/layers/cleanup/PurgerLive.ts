@@ -120,7 +120,7 @@ const make = Effect.gen(function* () {
   })
   const round = Effect.gen(function* () {
     startSignal.closeUnsafe()
-    const rest = beginStep()
+    const { rest } = beginStep()
     const outcome = yield* Effect.result(step)
     counters.purgeObstacle = outcome._tag === "Failure" ? outcome.failure.message : undefined
     if (outcome._tag === "Success" && outcome.success) return yield* rest()

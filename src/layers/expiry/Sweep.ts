@@ -147,7 +147,7 @@ const makePasses = Effect.fnUntraced(function* (
   /** Returns the last deadline of the step, or `undefined` if no further key is due. */
   const step = Effect.fnUntraced(function* (run: Run, dueMillis: number, after?: Deadline) {
     const { backlog, entryCount } = run
-    const rest = beginStep()
+    const { rest } = beginStep()
     const putsBefore = counters.expiringPuts
     yield* countDue(run, dueMillis)
     const due = list({ after, dueMillis, limit: entryCount * keysMax })

@@ -1,8 +1,10 @@
 /** SPEC §18: a rewrite continues on its own, across restarts and rotations, until no plaintext remains. */
+import { performance } from "node:perf_hooks"
 import { describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"
 import * as TestClock from "effect/testing/TestClock"
+import { onTestFinished, vi } from "vitest"
 import * as Value from "../../../src/domain/kv/Value.ts"
 import * as Payload from "../../../src/domain/log/Payload.ts"
 import * as ProposalEnvelope from "../../../src/domain/log/ProposalEnvelope.ts"
@@ -33,6 +35,13 @@ const rewriteEnd = Effect.gen(function* () {
   }
   return yield* progress
 })
+
+/** Lets the write in flight end, so that the node can close. */
+const quicken = (disk: MemoryDisk) =>
+  Effect.suspend(() => {
+    disk.logWriteMillis = 0
+    return TestClock.adjust(10)
+  })
 
 describe("the rewrite that encrypts existing values", () => {
   it.effect(
@@ -101,6 +110,48 @@ describe("the rewrite that encrypts existing values", () => {
       expect(rowCount).toBeGreaterThanOrEqual(seenCount)
       expect(lines.of("RewriteEnded")).toMatchObject([{ keyId, index, seenCount }])
     }).pipe(Effect.provide(memoryNode({ disk: new MemoryDisk(), loggers: [lines.logger] })))
+  })
+
+  it.effect("overtakes clients that add keys between the keys in plaintext", () => {
+    const disk = new MemoryDisk()
+    return Effect.gen(function* () {
+      yield* ready
+      const value = "v".repeat(8_000)
+      const puts = Array.from({ length: 400 }, (_, at) => put(`k${1_000 + at}`, value))
+      yield* Effect.all(puts, { concurrency: 100 })
+      yield* enableStorage
+      disk.logWriteMillis = 10
+      let count = 0
+      const write = Effect.suspend(() => put(`k${1_000 + ((37 * count) % 400)}/${count++}`, value))
+      const writer = Effect.replicateEffect(Effect.forever(write), 64, { concurrency: "unbounded" })
+      yield* Effect.forkScoped(writer)
+      yield* Effect.forkScoped(rewrite)
+      while (!(yield* progress)?.endedIndex) {
+        expect(count).toBeLessThan(4_000)
+        yield* TestClock.adjust(10)
+      }
+      expect(clearCount(disk)).toBe(0)
+    }).pipe(Effect.scoped, Effect.ensuring(quicken(disk)), Effect.provide(memoryNode({ disk })))
+  })
+
+  // The leader reads the event loop's idle time only on the real clock.
+  it.live("lets several steps share a commit if the thread is idle for most of the time", () => {
+    const disk = new MemoryDisk()
+    const loop = vi.spyOn(performance, "eventLoopUtilization")
+    loop.mockImplementation(() => ({ idle: 0.9 * performance.now(), active: 0, utilization: 0 }))
+    onTestFinished(() => loop.mockRestore())
+    return Effect.gen(function* () {
+      yield* ready
+      for (let at = 0; at < 24; at++) yield* put(`k${at}`, "v".repeat(2 ** 20))
+      yield* enableStorage
+      const { index } = yield* rewrite
+      const commitCount = () => disk.journal.filter((one) => one.environment === "log").length
+      const countBefore = commitCount()
+      while ((yield* progress)?.endedIndex === 0) yield* Effect.sleep(20)
+      const stepCount = (yield* progress)!.endedIndex - index
+      expect(stepCount).toBeGreaterThan(24)
+      expect(commitCount() - countBefore).toBeLessThan(stepCount / 2)
+    }).pipe(Effect.provide(memoryNode({ disk })))
   })
 
   it.effect(

@@ -20,7 +20,7 @@ const restOf = Effect.fnUntraced(function* (
   stepMillis = 10,
   during: Effect.Effect<unknown, unknown> = Effect.void
 ) {
-  const rest = beginStep()
+  const { rest } = beginStep()
   yield* during
   yield* TestClock.adjust(stepMillis)
   let millis = 0
@@ -133,7 +133,7 @@ describe("on the system clock, a background job's step of 100 ms", () => {
       )
       now.mockReturnValue(0n)
       loop.mockReturnValue({ idle: 7_000, active: 0, utilization: 0 })
-      const rest = beginStep()
+      const { rest } = beginStep()
       now.mockReturnValue(100_000_000n)
       loop.mockReturnValue({ idle: 7_000 + waitMillis, active: 0, utilization: 0 })
       counters.reads = rate / 10
