@@ -3,7 +3,8 @@
  *
  * By default, the RPC server waits for the acknowledgement of each response, which delays live changes by a
  * round trip. With this module, a stream whose client reads nothing buffers at most {@link aheadMax} small
- * responses, plus one response of any size.
+ * responses, plus one response of any size. Every piece of a backup counts as small: a node saves only one
+ * backup at a time, whereas it can have thousands of watches.
  * Proof: `test/layers/rpc/StreamWindow.test.ts`.
  */
 import * as Effect from "effect/Effect"
@@ -26,12 +27,17 @@ interface InFlight {
   count: number
   /** Set while the stream is paused. The stream resumes when `count` has dropped to this value. */
   resumeAt: number | undefined
+  isBackup: boolean
 }
 
 /** Counts the unacknowledged responses of every client's streams. Mutable. */
 class Ahead {
   private readonly streams = new Map<number, Map<string | number, InFlight>>()
   private lastDisconnected: number | undefined
+
+  recordBackup(clientId: number, requestId: string | number): void {
+    this.inFlightOf(clientId, requestId).isBackup = true
+  }
 
   /**
    * Records a sent response. Returns true if the next response may be sent without waiting for the client.
@@ -40,13 +46,10 @@ class Ahead {
     clientId: number,
     { requestId, values }: RpcMessage.ResponseChunkEncoded
   ): boolean {
-    const streams = this.streams.get(clientId) ?? new Map<string | number, InFlight>()
-    this.streams.set(clientId, streams)
-    const inFlight = streams.get(requestId) ?? { count: 0, resumeAt: undefined }
-    streams.set(requestId, inFlight)
+    const inFlight = this.inFlightOf(clientId, requestId)
     inFlight.count += 1
     const isSmall = values instanceof Uint8Array && values.length <= smallBytesMax
-    const resumeAt = isSmall ? aheadMax - 1 : 0
+    const resumeAt = isSmall || inFlight.isBackup ? aheadMax - 1 : 0
     if (inFlight.count <= resumeAt) return true
     inFlight.resumeAt = resumeAt
     return false
@@ -76,6 +79,14 @@ class Ahead {
     if (this.lastDisconnected !== undefined) this.streams.delete(this.lastDisconnected)
     this.streams.delete(clientId)
     this.lastDisconnected = clientId
+  }
+
+  private inFlightOf(clientId: number, requestId: string | number): InFlight {
+    const streams = this.streams.get(clientId) ?? new Map<string | number, InFlight>()
+    this.streams.set(clientId, streams)
+    const inFlight = streams.get(requestId) ?? { count: 0, resumeAt: undefined, isBackup: false }
+    streams.set(requestId, inFlight)
+    return inFlight
   }
 }
 
@@ -119,11 +130,13 @@ export const layer: Layer.Layer<RpcServer.Protocol, never, RpcServer.Protocol> =
       send,
       run: (handler) => {
         receive = handler
-        return protocol.run((clientId, message) =>
-          message._tag === "Ack" && !ahead.recordAck(clientId, message.requestId)
+        return protocol.run((clientId, message) => {
+          if (message._tag === "Request" && message.tag === "SnapshotSave")
+            ahead.recordBackup(clientId, message.id)
+          return message._tag === "Ack" && !ahead.recordAck(clientId, message.requestId)
             ? Effect.void
             : handler(clientId, message)
-        )
+        })
       }
     }
   })

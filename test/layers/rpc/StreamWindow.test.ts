@@ -14,7 +14,7 @@ const requestId = "1"
 type Receive = (clientId: number, message: FromClientEncoded) => Effect.Effect<void>
 
 /** A server that sends responses of these sizes, each after the previous response is confirmed to it. */
-const serving = Effect.fnUntraced(function* (sizes: ReadonlyArray<number>) {
+const serving = Effect.fnUntraced(function* (sizes: ReadonlyArray<number>, tag = "Watch") {
   const underWay: Array<number> = []
   const disconnects = yield* Queue.make<number>()
   let fromClient: Receive = () => Effect.void
@@ -40,10 +40,18 @@ const serving = Effect.fnUntraced(function* (sizes: ReadonlyArray<number>) {
   })
   const received: Receive = (_clientId, message) =>
     Effect.sync(() => {
+      if (message._tag === "Request") return
       assert.isFalse(isFree, "nothing waits for this")
       isFree = message._tag === "Ack"
     })
   yield* Effect.forkScoped(protocol.run(received), { startImmediately: true })
+  yield* fromClient(client, {
+    _tag: "Request",
+    id: requestId,
+    tag,
+    payload: undefined,
+    headers: []
+  })
   const confirm = Effect.suspend(() => {
     underWay.shift()
     return Effect.andThen(fromClient(client, { _tag: "Ack", requestId }), sendAll)
@@ -72,6 +80,20 @@ describe("the flow control of a streaming RPC", () => {
         assert.strictEqual(sentCount(), sizes.length)
         assert.strictEqual(most, StreamWindow.aheadMax)
       }).pipe(Effect.scoped)
+  )
+
+  it.effect.each([257, 1_280])("sends eight pieces of a backup per round trip, of %i KiB", (size) =>
+    Effect.gen(function* () {
+      const sizes = Array(20).fill(size * 1024)
+      const { confirm, sendAll, underWay } = yield* serving(sizes, "SnapshotSave")
+      yield* sendAll
+      const roundTrips: Array<number> = []
+      while (underWay.length > 0) {
+        roundTrips.push(underWay.length)
+        yield* Effect.replicateEffect(confirm, underWay.length)
+      }
+      assert.deepStrictEqual(roundTrips, [8, 8, 4])
+    }).pipe(Effect.scoped)
   )
 
   it.effect(
