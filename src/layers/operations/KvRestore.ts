@@ -8,7 +8,6 @@ import * as Effect from "effect/Effect"
 import type { ClusterId } from "../../domain/Ids.ts"
 import * as Span from "../../domain/kv/Span.ts"
 import * as Txn from "../../domain/kv/Txn.ts"
-import * as Limits from "../../domain/Limits.ts"
 import * as ReadableError from "../../domain/ReadableError.ts"
 import * as KeyDifference from "../../domain/snapshot/KeyDifference.ts"
 import type { Head } from "../../domain/snapshot/SnapshotFile.ts"
@@ -70,9 +69,6 @@ export class SnapshotOfOtherCluster extends ReadableError.Tagged("SnapshotOfOthe
 
 type Report = Procedure.Report<Event>
 
-/** One page fits in one transaction. */
-const limits = { rowsMax: Limits.transactionOperationsMax, bytesMax: Limits.mebibyte }
-
 const plaintextWarning =
   "the snapshot's values are encrypted, but this other cluster is not fully encrypted, so restored values lie on its disks in plaintext. To encrypt it, run `sealog encryption enable`"
 
@@ -113,7 +109,7 @@ const restore = Effect.fnUntraced(function* (options: Options, report: Report) {
     }
     yield* KvRestorePage.restore(page, { store, overwritesThrough, dryRun, report: add })
   })
-  const reading = { span, authentication, limits, accept }
+  const reading = { span, authentication, limits: KvRestorePage.limits, accept }
   yield* Effect.mapError(readChecked(options, reading, take, report), (cause) =>
     counts.restored + counts.replaced + counts.unknown === 0
       ? cause

@@ -7,8 +7,10 @@
  */
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
+import * as Result from "effect/Result"
 import * as Failure from "../../domain/api/Failure.ts"
 import type { Revision } from "../../domain/Ids.ts"
+import * as Limits from "../../domain/Limits.ts"
 import type { KeyedValue } from "../../domain/machine/ValueStore.ts"
 import * as KeyDifference from "../../domain/snapshot/KeyDifference.ts"
 import type { KvStore, RangePage } from "../../services/requests/KvStore.ts"
@@ -35,7 +37,16 @@ interface Write {
 
 type WriteFailure = Effect.Error<ReturnType<NonNullable<Store["txnExpiring"]> | Store["get"]>>
 
-const liveEntriesMax = 1_000
+const transactionBytesMax = Limits.mebibyte
+
+/** The transactions of a page are sent together, so these limits also bound the writes in flight. */
+export const limits: SnapshotKeys.Options<never>["limits"] = {
+  rowsMax: 8 * Limits.transactionOperationsMax,
+  bytesMax: 8 * transactionBytesMax
+}
+
+/** One read covers a page, even if the store has gained as many keys again. */
+const liveEntriesMax = 2 * limits.rowsMax
 
 /** The store may have gained any number of keys, so its part of the span is read in pages too. */
 export const restore = Effect.fnUntraced(function* (
@@ -81,10 +92,35 @@ const restoreRows = Effect.fnUntraced(function* (
   }
   for (const { key, revision } of unmatched.values())
     findings.push({ state: "added", key, revision })
-  const outcome = yield* Effect.result(write(store, writes, findings))
+  // A failure interrupts no other transaction, so that `findings` names every key that may have been written.
+  const outcomes = yield* Effect.forEach(
+    transactionsOf(writes),
+    (transaction) => Effect.result(write(store, transaction, findings)),
+    { concurrency: "unbounded" }
+  )
   yield* report(findings.sort((a, b) => Buffer.compare(a.key, b.key)))
-  yield* Effect.fromResult(outcome)
+  const failures = outcomes.filter(Result.isFailure).map(({ failure }) => failure)
+  // The caller must not read "not applied" while the outcome of another write is unknown.
+  if (failures.length > 0) return yield* failures.find(Failure.isOpen) ?? failures[0]!
 })
+
+/** A write that exceeds `transactionBytesMax` gets a transaction of its own. */
+function transactionsOf(writes: ReadonlyArray<Write>): ReadonlyArray<ReadonlyArray<Write>> {
+  const transactions: Array<Array<Write>> = []
+  let bytes = 0
+  for (const next of writes) {
+    const nextBytes = next.saved.key.length + next.saved.value.length
+    const last = transactions.at(-1)
+    bytes += nextBytes
+    if (last && last.length < Limits.transactionOperationsMax && bytes <= transactionBytesMax) {
+      last.push(next)
+    } else {
+      transactions.push([next])
+      bytes = nextBytes
+    }
+  }
+  return transactions
+}
 
 /** Adds the outcome of each write to `findings`. After a failed compare, it tries each half by itself. */
 const write = Effect.fnUntraced(function* (

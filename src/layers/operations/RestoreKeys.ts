@@ -20,7 +20,7 @@ import * as SnapshotReading from "./SnapshotReading.ts"
 export interface Options {
   /**
    * A snapshot file, or a stream of its bytes. A file is checked whole before the first write. From a stream,
-   * a selection above one transaction is written as it arrives.
+   * a selection above 1,024 keys or 8 MiB is written as it arrives.
    */
   readonly from: InputFile.Source
   /**

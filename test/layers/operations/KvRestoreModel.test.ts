@@ -1,16 +1,18 @@
 /**
  * `restoreKeys` against a map, while seeded writers act between its calls and its writes fail at random.
  *
- * The store cuts its pages short, so that they end at other keys than the snapshot's pages do.
+ * The store cuts most of its pages short, so that they end at other keys than the snapshot's pages do.
  */
-import { assert, expect, it } from "@effect/vitest"
+import { afterAll, assert, beforeAll, expect, it } from "@effect/vitest"
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"
+import * as Semaphore from "effect/Semaphore"
 import { LeaderLost, NotLeader } from "../../../src/domain/engine/Errors.ts"
 import type { LeaseId } from "../../../src/domain/Ids.ts"
 import * as KeyDifference from "../../../src/domain/snapshot/KeyDifference.ts"
 import * as ExpiringWrites from "../../../src/layers/decorators/ExpiringWrites.ts"
+import { limits } from "../../../src/layers/operations/KvRestorePage.ts"
 import type { ExpiringTxnOptions } from "../../../src/services/requests/KvStore.ts"
 import { backedUpStore, type Store, textOf } from "../../support/BackedUpStore.ts"
 import { text } from "../../support/NodeCalls.ts"
@@ -34,6 +36,11 @@ const lifetimes = [
   { expiresAt: tomorrow + 1 },
   { lease: leaseId }
 ]
+
+// The keys fill two pages of the snapshot, and the first page can need two transactions.
+const { rowsMax } = limits
+beforeAll(() => void Object.assign(limits, { rowsMax: 220 }))
+afterAll(() => void Object.assign(limits, { rowsMax }))
 
 const formOf = (content: Content | undefined): string =>
   `${content?.value} ${content?.expiresAt} ${content?.lease ?? null}`
@@ -95,6 +102,8 @@ function disturbed({ below, change, model, node, saved }: World, overwrite: bool
       if (hasStarted) sinceStart.add(name)
     }
   })
+  // The model must see concurrent transactions in the same order as the store.
+  const oneAtATime = Semaphore.makeUnsafe(1).withPermits(1)
   const txn = Effect.fnUntraced(function* (options: ExpiringTxnOptions) {
     const names = options.onSuccess.map(({ key }) => textOf(key))
     yield* interfere(names)
@@ -110,7 +119,7 @@ function disturbed({ below, change, model, node, saved }: World, overwrite: bool
       applied.add(name)
     }
     return fate === 2 ? yield* new LeaderLost({ leader: 1, cause: "after the write" }) : done
-  })
+  }, oneAtATime)
   const store: Store = {
     ...node.store,
     txn,
@@ -118,7 +127,7 @@ function disturbed({ below, change, model, node, saved }: World, overwrite: bool
     range: (options) =>
       Effect.andThen(interfere(keys), () => {
         hasStarted = true
-        return node.store.range({ ...options, limit: 1 + below(80) })
+        return node.store.range(below(3) === 0 ? options : { ...options, limit: 1 + below(80) })
       })
   }
   return { applied, store, touched, violations }
