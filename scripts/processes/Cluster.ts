@@ -37,6 +37,8 @@ export interface Options {
 export interface Place {
   /** The address at which its peers reach the node. */
   readonly peer: Endpoint.Endpoint
+  /** Where the node listens for its peers, if a relay at `peer` leads there. */
+  readonly peerListen?: Endpoint.Endpoint
   /** The address at which this process reaches the node's client port. */
   readonly client: Endpoint.Endpoint
   /** The node's `--listen` address, if it differs from `client`. */
@@ -99,7 +101,11 @@ const makePlaces = Effect.fnUntraced(function* (options: Options) {
   const bootstrap = options.names.map((name) => `${name}=${peerOf(name)}`).join(",")
   const serveOptions = (nodeName: string, start: Start = {}): NodeProcess.ServeOptions => {
     const kekFile = start.kekFile ?? options.kekFile
-    const { client, listen = Endpoint.format(client), wrapper } = places.get(nodeName)!
+    const { client, listen = Endpoint.format(client), peerListen, wrapper } = places.get(nodeName)!
+    const relayed =
+      peerListen === undefined
+        ? []
+        : ["--peer-listen", Endpoint.format(peerListen), "--peer-advertise", peerOf(nodeName)]
     return {
       directory: join(options.directory, nodeName),
       nodeName,
@@ -110,7 +116,7 @@ const makePlaces = Effect.fnUntraced(function* (options: Options) {
         ...(wrapper === undefined ? {} : { wrapper })
       },
       ...(kekFile === undefined ? {} : { kekFile }),
-      flags: start.flags ?? ["--bootstrap", bootstrap, ...(options.flags ?? [])]
+      flags: start.flags ?? ["--bootstrap", bootstrap, ...relayed, ...(options.flags ?? [])]
     }
   }
   return {
