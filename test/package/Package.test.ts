@@ -11,6 +11,7 @@ import { tmpdir } from "node:os"
 import { basename, dirname, join } from "node:path"
 import * as Effect from "effect/Effect"
 import { afterAll, beforeAll, describe, expect, it } from "vitest"
+import * as DiskScan from "../../scripts/processes/DiskScan.ts"
 import { keptPorts } from "../../scripts/processes/KeptPort.ts"
 import * as ProgramRun from "../../scripts/processes/ProgramRun.ts"
 import * as LoadWarnings from "../support/LoadWarnings.ts"
@@ -86,10 +87,10 @@ console.log(JSON.stringify(result))
 `
 
 /** As it is printed. */
-const [readmeProgram, memberLines] = Array.from(
+const [readmeProgram, memberLines, readmeOpen] = Array.from(
   readFileSync(join(root, "README.md"), "utf8").matchAll(/^```ts\n(.*?)^```$/gms),
   ([, text]) => text
-) as [string, string]
+) as [string, string, string]
 /** With the two changes that the README describes. */
 const readmeMember = readmeProgram
   .replace("Kv, ", "Kv, Member, ")
@@ -132,12 +133,14 @@ beforeAll(async () => {
   writeFileSync(join(consumer, "program.js"), program)
   writeFileSync(join(consumer, "readme.ts"), readmeProgram)
   writeFileSync(join(consumer, "readme-member.ts"), readmeMember)
+  writeFileSync(join(consumer, "readme-open.ts"), readmeOpen)
   for (const program of pagePrograms) {
     writeFileSync(join(consumer, program.name), program.text)
   }
   Consumer.writeProject(consumer, [
     "readme.ts",
     "readme-member.ts",
+    "readme-open.ts",
     ...pagePrograms.map(({ name }) => name)
   ])
 })
@@ -416,6 +419,22 @@ describe("the npm package, installed in another project,", () => {
     }
     expect(await start("n1", "n2", "n3")).toEqual(["true", "true", "true"])
     expect(await start("n1", "n2")).toEqual(["false", "false"])
+  })
+
+  it("runs its README's program without Effect, which leaves no plaintext", async () => {
+    const cwd = mkdtempSync(join(folder, "open-"))
+    const HOME = newHome()
+    writeFileSync(join(HOME, "app.kek"), Buffer.alloc(32, 1), { mode: 0o600 })
+    const program = [join(consumer, "readme-open.ts")]
+    const variables = { ...ProgramRun.keepsCompiled, HOME }
+    const { code, stderr, stdout } = await ProgramRun.run(process.execPath, program, {
+      cwd,
+      variables
+    })
+    expect({ code, stdout }, stderr).toEqual({ code: 0, stdout: "secret\n" })
+    expect(await DiskScan.scan(join(cwd, "data-app"), ["token/ada"])).toEqual([
+      { inLog: false, inState: false }
+    ])
   })
 
   it("runs the recipes of docs/embed/develop.md, which reload a node, seed it and list its keys", async () => {

@@ -46,6 +46,7 @@ export const rooms: Readonly<Record<string, ReadonlyArray<string>>> = {
     "front",
     "database-log"
   ],
+  "in-process": ["socket", "wire", "client", "encryption", "node"],
   operations: ["socket", "storage", "wire", "client", "encryption", "node"],
   http: ["locks", "socket", "client", "encryption", "operations"],
   command: [

@@ -1,10 +1,13 @@
 /** The connections from one client to its nodes. All services of that client share these connections. */
 import * as Context from "effect/Context"
+import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
+import * as Option from "effect/Option"
 import * as AccessFile from "../../domain/access/AccessFile.ts"
 import type { EndpointUnreachable } from "../../domain/api/Errors.ts"
 import type * as Target from "../../domain/api/Target.ts"
+import * as Limits from "../../domain/Limits.ts"
 import * as Endpoints from "./Endpoints.ts"
 import * as LeaderWay from "./LeaderWay.ts"
 
@@ -29,6 +32,18 @@ export class ClientTransport extends Context.Service<
     readonly deadlineMillis: number
   }
 >()("sealog/ClientWay") {}
+
+/** Converts the option `deadline`. Returns `undefined` unless it is a finite duration, and not negative. */
+export function deadlineMillisOf(
+  deadline: Duration.Input = Limits.retryMillisDefault
+): number | undefined {
+  const millis = Option.match(Duration.fromInput(deadline), {
+    onNone: () => Number.NaN,
+    onSome: Duration.toMillis
+  })
+  // Effect converts NaN to a duration of zero, so a NaN must be detected in the unconverted `deadline`.
+  return Number.isNaN(deadline) || !Number.isFinite(millis) || millis < 0 ? undefined : millis
+}
 
 function adviceAfter(startMillis: number | undefined, waitMillis: number): string {
   if (startMillis !== undefined)

@@ -5,17 +5,15 @@
  * share services. Proof: `test/layers/client/SealogClient.test.ts`, `test/package/Client.test.ts`.
  */
 import * as Config from "effect/Config"
-import * as Duration from "effect/Duration"
+import type * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
-import * as Option from "effect/Option"
 import * as Redacted from "effect/Redacted"
 import * as AccessFile from "../../domain/access/AccessFile.ts"
 import type { EndpointUnreachable } from "../../domain/api/Errors.ts"
 import * as Target from "../../domain/api/Target.ts"
 import type { NotLeader } from "../../domain/engine/Errors.ts"
 import type { AccessDenied } from "../../domain/grants/Errors.ts"
-import * as Limits from "../../domain/Limits.ts"
 import * as ReadableError from "../../domain/ReadableError.ts"
 import type { ClusterAdmin } from "../../services/administration/ClusterAdmin.ts"
 import type { ClusterOperations } from "../../services/client/ClusterOperations.ts"
@@ -24,13 +22,8 @@ import type { EncryptionAdmin } from "../../services/encryption/EncryptionAdmin.
 import type { KvStore } from "../../services/requests/KvStore.ts"
 import type { Leases } from "../../services/requests/Leases.ts"
 import type { Watch } from "../../services/requests/Watch.ts"
-import * as ServiceSpans from "../decorators/ServiceSpans.ts"
-import * as AdministrationClient from "./AdministrationClient.ts"
+import * as ClientServices from "./ClientServices.ts"
 import * as ClientTransport from "./ClientTransport.ts"
-import * as ClusterOperationsClient from "./ClusterOperationsClient.ts"
-import * as KvStoreClient from "./KvStoreClient.ts"
-import * as LeasesClient from "./LeasesClient.ts"
-import * as WatchClient from "./WatchClient.ts"
 
 /**
  * The options of a client: the addresses of the nodes, and the client's credentials. Pass `endpoints`,
@@ -117,16 +110,8 @@ const decodeOptions = Effect.fnUntraced(function* ({
   const targets = endpoints?.map(Target.ofInput) ?? file?.endpoints ?? []
   const validTargets = targets.filter((target) => target !== undefined)
   if (validTargets.length < targets.length) return yield* invalid("endpoint")
-  const deadlineMillis = Option.match(
-    Duration.fromInput(deadline === undefined ? Limits.retryMillisDefault : deadline),
-    {
-      onNone: () => Number.NaN,
-      onSome: Duration.toMillis
-    }
-  )
-  // Effect converts NaN to a duration of zero, so a NaN must be detected in the unconverted `deadline`.
-  if (Number.isNaN(deadline) || !Number.isFinite(deadlineMillis) || deadlineMillis < 0)
-    return yield* invalid("deadline")
+  const deadlineMillis = ClientTransport.deadlineMillisOf(deadline)
+  if (deadlineMillis === undefined) return yield* invalid("deadline")
   if (validTargets.length === 0) return yield* invalid("noEndpoint")
   const startMillis = deadline === undefined ? undefined : deadlineMillis
   return { endpoints: validTargets, credentials: file, deadlineMillis, startMillis }
@@ -145,17 +130,8 @@ const decodeOptions = Effect.fnUntraced(function* ({
  * ```
  */
 export const layer = (options: Options): Layer.Layer<AllServices, StartFailure> => {
-  const client = ServiceSpans.client.pipe(
-    Layer.provideMerge(
-      Layer.mergeAll(
-        KvStoreClient.layer,
-        WatchClient.layer,
-        LeasesClient.layer,
-        Layer.provideMerge(AdministrationClient.layer, ClusterOperationsClient.layer)
-      )
-    ),
-    Layer.provideMerge(Layer.unwrap(Effect.map(decodeOptions(options), ClientTransport.layer)))
-  )
+  const transport = Layer.unwrap(Effect.map(decodeOptions(options), ClientTransport.layer))
+  const client = Layer.provideMerge(ClientServices.layer, transport)
   return Layer.suspend(() => Layer.fresh(client))
 }
 

@@ -1,0 +1,94 @@
+/**
+ * Starts a member inside a program that does not use Effect, and returns the promise client for it.
+ *
+ * Proof: `test/layers/in-process/Open.test.ts`, `test/package/Package.test.ts`.
+ */
+import { resolve } from "node:path"
+import * as Effect from "effect/Effect"
+import * as Layer from "effect/Layer"
+import { NodeStopped } from "../../domain/engine/Errors.ts"
+import type { NodeName } from "../../domain/Ids.ts"
+import * as ShellCommand from "../../domain/ShellCommand.ts"
+import type { KekProvider } from "../../services/encryption/KekProvider.ts"
+import { NodeStatus } from "../../services/node/NodeStatus.ts"
+import { Replica } from "../../services/requests/Replica.ts"
+import * as ClientServices from "../client/ClientServices.ts"
+import * as ClientTransport from "../client/ClientTransport.ts"
+import * as PromiseClient from "../client/PromiseClient.ts"
+import { Halt, PromiseHalt } from "../client/PromiseHalt.ts"
+import { ClientOptionsInvalid } from "../client/SealogClient.ts"
+import * as KekProviderCommand from "../encryption/KekProviderCommand.ts"
+import * as KekProviderFile from "../encryption/KekProviderFile.ts"
+import * as KekProviderNone from "../encryption/KekProviderNone.ts"
+import * as Member from "../node/Member.ts"
+import { MemoryCluster } from "../node/MemoryCluster.ts"
+import { PlaintextWarning } from "../node/ProgramNode.ts"
+import * as Sealog from "../node/Sealog.ts"
+import * as LocalSocket from "../socket/LocalSocket.ts"
+import { check, type OpenOptions } from "./Options.ts"
+import * as Transport from "./Transport.ts"
+
+/**
+ * Starts a node in this process, and returns the same client as `connect`. With a KEK, a new directory is
+ * encrypted from its first write. The `sealog` command reaches the node through `SOCKET` in the directory.
+ *
+ * Rejects with `OptionInvalid` if an option is missing, with `KekMismatch` for a wrong KEK, and with
+ * `DataDirectoryLocked` if the directory is in use. If the node halts later, calls reject with `NodeStopped`.
+ *
+ * @example
+ * ```ts
+ * await using store = await open({ directory: "data", kekFile: "/etc/app/kek" })
+ * await store.put("greeting", "hello")
+ * ```
+ */
+export async function open(options: OpenOptions): Promise<PromiseClient.ConnectedClient> {
+  // A program without type checking may pass no object, and then learns which option is missing.
+  const given = typeof options === "object" ? { ...options } : {}
+  const services = Effect.gen(function* () {
+    yield* check(given)
+    const deadlineMillis = ClientTransport.deadlineMillisOf(given.deadline)
+    if (deadlineMillis === undefined) return yield* new ClientOptionsInvalid({ reason: "deadline" })
+    return ClientServices.layer.pipe(
+      Layer.provideMerge(Transport.layer(deadlineMillis)),
+      Layer.provideMerge(halted),
+      Layer.provide(memberOf(given)),
+      Layer.provide(kekOf(given))
+    )
+  })
+  return PromiseClient.make(Layer.unwrap(services), given.lockTtl)
+}
+
+function memberOf({ directory, nodeName: name, plaintext }: OpenOptions) {
+  // The member checks the name.
+  const nodeName = (name ?? "n1") as NodeName
+  if (!directory) return Member.layerKvMemory({ cluster: new MemoryCluster([nodeName]), nodeName })
+  const socket = ShellCommand.word(resolve(directory, LocalSocket.fileName))
+  const warning = `the store in ${directory} writes plaintext, because a KEK encrypts only a new directory by itself. To encrypt it, run this while the program runs: sealog encryption enable --endpoint ${socket}`
+  const beginSealed = plaintext !== true
+  return Layer.provide(
+    Member.layerKv({ directory, nodeName, beginSealed }),
+    Layer.succeed(PlaintextWarning, warning)
+  )
+}
+
+function kekOf({ kekCommand: command, kekFile: path }: OpenOptions): Layer.Layer<KekProvider> {
+  if (path) return KekProviderFile.layer({ path })
+  return command ? KekProviderCommand.layer({ command }) : KekProviderNone.layer
+}
+
+/** A node's layer is built even if the replay of its log has halted it. Such a store must not open. */
+const halted = Layer.effect(
+  PromiseHalt,
+  Effect.gen(function* () {
+    const { read } = yield* NodeStatus
+    if (read().halted !== undefined) return yield* Sealog.halted
+    const { stopped } = yield* Replica
+    const halt = new Halt()
+    const endCalls = Effect.sync(() => {
+      const reason = read().halted?.reason
+      if (reason !== undefined) halt.end(new NodeStopped({ reason }))
+    })
+    yield* Effect.forkScoped(Effect.andThen(Effect.exit(stopped), endCalls))
+    return halt
+  })
+)

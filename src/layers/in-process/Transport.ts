@@ -1,0 +1,47 @@
+/**
+ * Carries a client's requests to the node in the same process, without a socket. The client and the handlers
+ * are those of a network, so retries, limits and errors are the same.
+ *
+ * Proof: `test/layers/in-process/Open.test.ts`.
+ */
+import * as Effect from "effect/Effect"
+import * as Layer from "effect/Layer"
+import * as Stream from "effect/Stream"
+import type { NodeStopped } from "../../domain/engine/Errors.ts"
+import { ClientTransport } from "../client/ClientTransport.ts"
+import * as Endpoints from "../client/Endpoints.ts"
+import { OwnNode } from "../node/OwnNode.ts"
+import * as Connection from "../wire/Connection.ts"
+
+export const layer = (deadlineMillis: number): Layer.Layer<ClientTransport, NodeStopped, OwnNode> =>
+  Layer.effect(
+    ClientTransport,
+    Effect.gen(function* () {
+      const scope = yield* Effect.scope
+      const rpc = withCopies(yield* OwnNode.use(({ connect }) => connect))
+      const ifOpen = Effect.suspend(() =>
+        scope.state._tag === "Closed" ? Effect.fail(Endpoints.clientClosed) : Effect.void
+      )
+      const ask: Endpoints.Sender["ask"] = (_repeat, call) =>
+        Effect.flatMap(ifOpen, () => Connection.answered("this process", call(rpc)))
+      return { way: { ask, endpoint: () => undefined }, deadlineMillis }
+    })
+  )
+
+/** These responses can hold the node's own objects. The client decodes the other results from bytes. */
+const withCopies = (rpc: Connection.Rpc): Connection.Rpc =>
+  ({
+    ...rpc,
+    AdminStatus: () => Effect.map(rpc.AdminStatus(), copyOf),
+    KvRange: (range) => Effect.map(rpc.KvRange(range), copyOf),
+    KvTxn: (txn) => Effect.map(rpc.KvTxn(txn), copyOf),
+    Watch: (watch) => Stream.map(rpc.Watch(watch), copyOf)
+  }) as Connection.Rpc
+
+/** Copies a response as a socket would, so that the program owns it, and its bytes have a client's class. */
+function copyOf<A>(data: A): A {
+  if (typeof data !== "object" || data === null) return data
+  if (data instanceof Uint8Array) return new Uint8Array(data) as A
+  if (Array.isArray(data)) return data.map(copyOf) as A
+  return Object.fromEntries(Object.entries(data).map(([name, part]) => [name, copyOf(part)])) as A
+}
