@@ -16,6 +16,7 @@ import type { Caller } from "../../src/domain/access/AccessPolicy.ts"
 import * as CallerHeader from "../../src/domain/access/CallerHeader.ts"
 import * as DirectMessage from "../../src/domain/api/DirectMessage.ts"
 import type { PayloadOf, Tag } from "../../src/domain/api/Operations.ts"
+import { NotLeader } from "../../src/domain/engine/Errors.ts"
 import { type Grant, type Role, roles } from "../../src/domain/grants/Access.ts"
 import * as NodeKey from "../../src/domain/peer/NodeKey.ts"
 import * as NodeFront from "../../src/layers/front/NodeFront.ts"
@@ -212,14 +213,11 @@ const startServerWith = Effect.fnUntraced(function* (script: Partial<Stub.Script
 
 const startServer = startServerWith({})
 
-/** The operations that the node does not reject as forbidden. */
-const allowed = Effect.fnUntraced(function* (
-  connection: RpcConnection.RpcConnection,
-  forwardedFor?: Caller
-) {
+/** Sends every operation, and returns the failure of each, or `undefined` for a success. */
+const failuresAt = (connection: RpcConnection.RpcConnection, forwardedFor?: Caller) => {
   const headers =
     forwardedFor === undefined ? {} : { [CallerHeader.name]: CallerHeader.encode(forwardedFor) }
-  const isAllowed = yield* Effect.forEach(
+  return Effect.forEach(
     tags,
     (tag) =>
       connection
@@ -233,14 +231,19 @@ const allowed = Effect.fnUntraced(function* (
         })
         .pipe(
           Effect.match({
-            onSuccess: () => true,
-            onFailure: (failure: { readonly _tag: string }) => failure._tag !== "AccessDenied"
+            onSuccess: () => undefined,
+            onFailure: (failure: { readonly _tag: string; readonly message: string }) => failure
           })
         ),
     { concurrency: 2 }
   )
-  return tags.filter((_, at) => isAllowed[at]).toSorted()
-})
+}
+
+/** The operations that the node does not reject as forbidden. */
+const allowed = (connection: RpcConnection.RpcConnection, forwardedFor?: Caller) =>
+  Effect.map(failuresAt(connection, forwardedFor), (failures) =>
+    tags.filter((_, at) => failures[at]?._tag !== "AccessDenied").toSorted()
+  )
 
 const where = (predicate: (tag: Tag) => boolean) => tags.filter(predicate).toSorted()
 
@@ -261,6 +264,26 @@ describe("every RPC operation", () => {
           assert.deepStrictEqual(forwarded, expectedForwarded, `${role}, by way of a member`)
         }
       })
+  )
+
+  it.live("is sent elsewhere by a node that finds no grant and may be behind", () =>
+    Effect.gen(function* () {
+      const accessConfirmed = Effect.fail(new NotLeader({ leader: undefined }))
+      const { asClient, asMember } = yield* startServerWith({ accessConfirmed })
+      const pin = NodeKey.pinOf(keyOf(1))
+      const direct = yield* failuresAt(yield* asClient(1))
+      const forwarded = yield* failuresAt(yield* asMember, { _tag: "Client", pin })
+      for (const [at, tag] of tags.entries()) {
+        for (const failure of [direct[at]!, forwarded[at]!]) {
+          assert.oneOf(failure._tag, ["NotLeader", "EndpointUnreachable"], tag)
+          assert.include(failure.message, "cannot check this access file", tag)
+        }
+      }
+      // Earlier releases take an interruption for an unknown outcome.
+      for (const failures of [direct, forwarded])
+        assert.strictEqual(failures[tags.indexOf("KvWriteAll")]?._tag, "NotLeader")
+      assert.strictEqual(direct[tags.indexOf("SnapshotSave")]?._tag, "NotLeader")
+    })
   )
 
   it.live("that touches keys is refused if they lie outside the client's key prefix", () =>

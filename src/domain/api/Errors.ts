@@ -18,6 +18,20 @@ export const otherFingerprint = "it does not have the fingerprint in this access
 /** The `cause` of a transport failure when the program has closed its client. */
 export const closedClient = "this client was closed"
 
+/** The `cause` of `EndpointUnreachable` when the node finds no grant for the client, but may be behind. */
+export const mayBeBehind = "it has not caught up with a leader, so it cannot check this access file"
+
+/** Says that `node` may be behind, and what the client can do. */
+export const mayBeBehindMessage = (node: string): string =>
+  `${node} did not serve the request: ${mayBeBehind}; try again, or use another node`
+
+/**
+ * A node that may be behind interrupts a request with this fiber id, if it cannot answer `NotLeader`. No
+ * fiber has the id. A caller of an earlier release ignores it, and turns to another node after any
+ * interruption.
+ */
+export const mayBeBehindFiberId = -1
+
 /** The connection failed, or the node does not respond. The client has not sent any write. */
 export class EndpointUnreachable extends ReadableError.WithSchema<EndpointUnreachable>()(
   "EndpointUnreachable",
@@ -25,6 +39,7 @@ export class EndpointUnreachable extends ReadableError.WithSchema<EndpointUnreac
 ) {
   override get message() {
     if (this.cause === closedClient) return `${closedClient}; open a new client for further calls`
+    if (this.cause === mayBeBehind) return mayBeBehindMessage(`the node at ${this.endpoint}`)
     if (this.cause === otherFingerprint) {
       return `the cluster at ${this.endpoint} does not have the fingerprint in this access file. If the cluster key was renewed, copy the new fingerprint from \`sealog access list\` into the file. If the key was not renewed, the file belongs to another cluster`
     }

@@ -57,7 +57,7 @@ const make = Effect.gen(function* () {
     ...seenKeys,
     current: () => applied.members.access,
     isClosed: () => applied.members.isClosed,
-    confirmed: Effect.ignore(engine.readIndex),
+    confirmed: Effect.asVoid(engine.readIndex),
     add: Effect.fnUntraced(function* (grant) {
       yield* leadingTerm
       if (cluster.current() === undefined) return yield* new AccessRefused({ reason: "noKeys" })

@@ -63,7 +63,7 @@ export interface CallOptions {
 }
 
 /** The transport failures that any call can have. A call can also fail with an error from the node. */
-export type CallFailure = Connection.CallFailure | EndpointUnreachable
+export type CallFailure = Connection.CallFailure
 
 interface Failure {
   readonly _tag: string

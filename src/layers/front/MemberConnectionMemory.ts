@@ -26,14 +26,15 @@ export const layer = ({ members }: Options): Layer.Layer<MemberConnection, never
   Layer.effect(
     MemberConnection,
     Effect.gen(function* () {
-      const { clusterId, memberId: self } = (yield* NodeStatus).read()
+      const status = yield* NodeStatus
+      const { clusterId, memberId: self } = status.read()
       return MemberConnection.of({
         ask: <A, E>(member: MemberId, request: Ask<A, E>) =>
           Effect.gen(function* () {
             const node = members.isCut(self, member) ? undefined : members.at(member)
             if (node === undefined) return yield* new EndpointUnknown({})
             const addressee = { clusterId, memberId: member }
-            const marked = Connection.marked(addressee, request(node))
+            const marked = Connection.marked(addressee, request(node), () => status.read().leader)
             return yield* Connection.answered(`member ${member}`, marked)
           }) as MemberCall<A, E>
       })

@@ -46,7 +46,9 @@ const idleMillis = 60_000
 const make = Effect.gen(function* () {
   const transport = yield* Transport
   const requests = Option.getOrUndefined(yield* Effect.serviceOption(PeerRequests.PeerRequests))
-  const { clusterId } = (yield* NodeStatus).read()
+  const status = yield* NodeStatus
+  const { clusterId } = status.read()
+  const leader = () => status.read().leader
   const connectionTo = yield* makeConnections(
     (member) => requests?.wayTo(member) ?? plaintextWayTo(transport, member)
   )
@@ -57,7 +59,7 @@ const make = Effect.gen(function* () {
         const connection = yield* connectionTo(member)
         yield* requireResponsive(connection)
         const addressee = { clusterId, memberId: member }
-        const answer = connection.ask((rpc) => Connection.marked(addressee, request(rpc)))
+        const answer = connection.ask((rpc) => Connection.marked(addressee, request(rpc), leader))
         return yield* Effect.raceFirst(answer, connection.silence)
       }).pipe(Effect.scoped) as MemberCall<A, E>
   })

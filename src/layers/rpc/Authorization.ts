@@ -8,17 +8,22 @@
  * Proof: `test/layers/wire/ClientTls.test.ts`, `test/layers/rpc/Authorization.test.ts`,
  * `test/e2e/Access.test.ts`.
  */
+import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Layer from "effect/Layer"
 import * as Result from "effect/Result"
+import type * as Rpc from "effect/rpc/Rpc"
 import type { SuccessValue } from "effect/rpc/RpcMiddleware"
+import * as RpcSchema from "effect/rpc/RpcSchema"
 import * as Schema from "effect/Schema"
 import * as AccessPolicy from "../../domain/access/AccessPolicy.ts"
 import * as CallerHeader from "../../domain/access/CallerHeader.ts"
 import { AuthMiddleware } from "../../domain/api/AccessApi.ts"
+import { mayBeBehindFiberId, mayBeBehindMessage } from "../../domain/api/Errors.ts"
+import * as ForwardedHeader from "../../domain/api/ForwardedHeader.ts"
 import * as Operations from "../../domain/api/Operations.ts"
-import { grantOf } from "../../domain/grants/Access.ts"
+import { NotLeader } from "../../domain/engine/Errors.ts"
 import { AccessDenied } from "../../domain/grants/Errors.ts"
 import { AccessAdmin } from "../../services/administration/AccessAdmin.ts"
 import { RequestCaller } from "../../services/rpc/RequestCaller.ts"
@@ -31,6 +36,7 @@ import { type ClientQuotas, makeInFlightLimit } from "./ClientQuotas.ts"
 import { ConnectionKind } from "./ConnectionKind.ts"
 import * as DeniedRequests from "./DeniedRequests.ts"
 import { type CallerRequest, judge, refusalFails, whileAllowed } from "./PermissionGuard.ts"
+import * as UnknownClients from "./UnknownClients.ts"
 
 type Handler<E> = Effect.Effect<SuccessValue, E>
 
@@ -53,7 +59,8 @@ const makeReporter =
  * effects stay in memory for as long as the request waits.
  */
 const make = Effect.gen(function* () {
-  const { confirmed, current, isClosed } = yield* AccessAdmin
+  const { current, isClosed } = yield* AccessAdmin
+  const gate = yield* UnknownClients.make
   const { report } = yield* Telemetry
   const countRequest = yield* makeInFlightLimit
   const logDenial = yield* DeniedRequests.make
@@ -64,30 +71,49 @@ const make = Effect.gen(function* () {
    * Runs the handler if the request is allowed. If the caller loses access while the handler runs, the
    * handler dies with `AccessDenied`.
    */
-  const runIfAllowed = <E>(
-    handler: Handler<E>,
-    incoming: CallerRequest,
-    onRefusal: (refusal: AccessDenied) => Handler<E>
-  ): Handler<E> =>
+  const authorize = <E>(handler: Handler<E>, incoming: CallerRequest): Handler<E> =>
     Effect.suspend(() => {
       const { caller, payload, request } = incoming
       const refusal = AccessPolicy.refusalOf(current(), caller, request, payload)
-      if (refusal !== undefined) return onRefusal(refusal)
+      if (refusal !== undefined) return Effect.die(refusal)
       const recheck = Effect.orDie(judge(current, incoming))
       // Authorize a read again when it ends, because the caller may have lost access while the read waited.
       return AccessPolicy.isRead(request, payload)
         ? Effect.tap(handler, () => recheck)
         : whileAllowed(recheck)(handler)
     })
-  const authorize = <E>(handler: Handler<E>, incoming: CallerRequest): Handler<E> =>
-    runIfAllowed(handler, incoming, (refusal) =>
-      // An unknown client may have been granted access in an entry that this node has not applied yet. Catch
-      // up with the log, and check once more.
-      refusal.reason === "unknown"
-        ? Effect.andThen(confirmed, runIfAllowed(handler, incoming, Effect.die))
-        : Effect.die(refusal)
-    )
   const withReport = makeReporter(report)
+
+  const serve = <E>(handler: Handler<E>, incoming: CallerRequest, isFromMember: boolean) => {
+    const { caller, request } = incoming
+    if (AccessPolicy.isFrame(request)) {
+      const frame = serveFrame(handler, incoming, isFromMember)
+      return isFromMember ? Effect.provideService(frame, RequestCaller, caller) : frame
+    }
+    const access = current()
+    // If a forwarded request is denied, only the member that forwarded it logs the denial. If a forwarded
+    // administrative request is allowed, both nodes log it. Without this node's log line, an attacker who
+    // stole a member's key could forward requests in any client's name and leave no trace.
+    if (isFromMember) {
+      const response = refusalFails(authorize(handler, incoming))
+      const reportedResponse = Operations.isReported(request)
+        ? withReport(
+            response,
+            incoming,
+            `${AccessPolicy.nameOf(access, caller)}, forwarded by a member`
+          )
+        : response
+      return Effect.provideService(reportedResponse, RequestCaller, caller)
+    }
+    const response = refusalFails(authorize(handler, incoming), (refusal) => {
+      // Clients ask for `AdminStatus` by themselves, to find the leader, so its denials are not logged.
+      if (request !== "AdminStatus")
+        logDenial(request, AccessPolicy.nameOf(access, caller), refusal)
+    })
+    return Operations.isReported(request)
+      ? withReport(response, incoming, AccessPolicy.nameOf(access, caller))
+      : response
+  }
 
   return AuthMiddleware.of((work, { headers, payload, rpc }) =>
     Effect.withFiber((fiber) => {
@@ -107,36 +133,29 @@ const make = Effect.gen(function* () {
           : Effect.die(counted)
       }
       fiber.addObserver(counted)
-      if (AccessPolicy.isFrame(request)) {
-        const frame = serveFrame(handler, incoming, isFromMember)
-        return isFromMember ? Effect.provideService(frame, RequestCaller, caller) : frame
-      }
-      const access = current()
-      // If a forwarded request is denied, only the member that forwarded it logs the denial. If a forwarded
-      // administrative request is allowed, both nodes log it. Without this node's log line, an attacker who
-      // stole a member's key could forward requests in any client's name and leave no trace.
-      if (isFromMember) {
-        const response = refusalFails(authorize(handler, incoming))
-        const reportedResponse = Operations.isReported(request)
-          ? withReport(
-              response,
-              incoming,
-              `${AccessPolicy.nameOf(access, caller)}, forwarded by a member`
-            )
-          : response
-        return Effect.provideService(reportedResponse, RequestCaller, caller)
-      }
-      const response = refusalFails(authorize(handler, incoming), (refusal) => {
-        // Clients ask for `AdminStatus` by themselves, to find the leader, so its denials are not logged.
-        if (request !== "AdminStatus")
-          logDenial(request, AccessPolicy.nameOf(access, caller), refusal)
-      })
-      return Operations.isReported(request)
-        ? withReport(response, incoming, AccessPolicy.nameOf(access, caller))
-        : response
+      return gate(
+        caller,
+        () => serve(handler, incoming, isFromMember),
+        () => sendElsewhere(rpc, ForwardedHeader.name in headers)
+      )
     })
   )
 })
+
+/**
+ * Refuses a request without running it, so that callers of every release turn to another node. An RPC cannot
+ * gain an error, so a request that lacks `NotLeader` is interrupted. So is a member's question to this node
+ * in particular, because that member would take `NotLeader` for the answer of another node.
+ */
+function sendElsewhere(rpc: Rpc.AnyWithProps, hasAddressee: boolean): Effect.Effect<never> {
+  const refusal = new NotLeader({ leader: undefined, detail: mayBeBehindMessage("this node") })
+  const { errorSchema, successSchema } = rpc
+  const errors = RpcSchema.isStreamSchema(successSchema) ? successSchema.error : errorSchema
+  const isForThisNode = hasAddressee && Operations.find(rpc._tag)?.runs !== "leader"
+  return Schema.is(errors)(refusal) && !isForThisNode
+    ? Effect.fail(refusal as never)
+    : Effect.failCause(Cause.interrupt(mayBeBehindFiberId))
+}
 
 type LogDenial = Effect.Success<typeof DeniedRequests.make>
 
@@ -145,12 +164,12 @@ type LogDenial = Effect.Success<typeof DeniedRequests.make>
  * call as if it had been sent alone.
  */
 const makeServeFrame = Effect.fnUntraced(function* (logDenial: LogDenial) {
-  const { confirmed, current } = yield* AccessAdmin
+  const { current } = yield* AccessAdmin
   return <E>(handler: Handler<E>, { caller }: CallerRequest, isFromMember: boolean) =>
     Effect.suspend(() => {
       const access = current()
       let name: string | undefined
-      const judgedHandler = Effect.provideService(handler, CallAuthorizer, {
+      return Effect.provideService(handler, CallAuthorizer, {
         now: () => AccessPolicy.judgeOf(current(), caller),
         // If a member forwarded this batch of calls, that member logs the refusal.
         refused: (request, refusal) => {
@@ -159,8 +178,6 @@ const makeServeFrame = Effect.fnUntraced(function* (logDenial: LogDenial) {
           logDenial(request, name, refusal)
         }
       })
-      const isUnknown = caller._tag === "Client" && grantOf(access, caller.pin) === undefined
-      return isUnknown ? Effect.andThen(confirmed, judgedHandler) : judgedHandler
     })
 })
 

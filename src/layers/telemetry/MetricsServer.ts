@@ -28,7 +28,7 @@ import * as HttpServerRequest from "effect/http/HttpServerRequest"
 import * as HttpServerResponse from "effect/http/HttpServerResponse"
 import * as Layer from "effect/Layer"
 import * as PrometheusMetrics from "effect/observability/PrometheusMetrics"
-import { ListenFailure } from "../../domain/api/Errors.ts"
+import { ListenFailure, mayBeBehindMessage } from "../../domain/api/Errors.ts"
 import * as Endpoint from "../../domain/Endpoint.ts"
 import type { AccessDenied } from "../../domain/grants/Errors.ts"
 import type { Pin } from "../../domain/Ids.ts"
@@ -55,11 +55,14 @@ export interface Guard {
   /** Whether callers on this machine must present a key too. */
   readonly isNeededLocally: boolean
   /**
-   * Returns `undefined` if the caller may read the metrics, and an error otherwise. `pin` is the hash of the
+   * Returns `undefined` if the caller may read the metrics, and a refusal otherwise. `pin` is the hash of the
    * caller's public key. `hostName` is the name that the caller used to reach the node.
    */
-  readonly refusalOf: (pin: Pin | undefined, hostName: string) => AccessDenied | undefined
+  readonly refusalOf: (pin: Pin | undefined, hostName: string) => Effect.Effect<Refusal | undefined>
 }
+
+/** With `mayBeBehind`, this node cannot tell yet whether the caller has a grant. */
+export type Refusal = AccessDenied | "mayBeBehind"
 
 type Health = Pick<NodeHealth, "health" | "readiness">
 
@@ -113,10 +116,14 @@ const guardedMetrics = ({ refusalOf }: Guard) =>
     const secure = socket as TLSSocket & { readonly servername?: string | false }
     const certificate = secure.getPeerX509Certificate()
     const pin = certificate && NodeKey.pinOfCertificate(certificate)
-    const refusal = refusalOf(pin, secure.servername || "")
-    return refusal === undefined
-      ? metricsResponse
-      : Effect.succeed(textResponse(refusal.message, 403))
+    return Effect.flatMap(refusalOf(pin, secure.servername || ""), (refusal) => {
+      if (refusal === undefined) return metricsResponse
+      return Effect.succeed(
+        refusal === "mayBeBehind"
+          ? textResponse(mayBeBehindMessage("this node"), 503)
+          : textResponse(refusal.message, 403)
+      )
+    })
   })
 
 /** Makes the health probes answer only "ok" or "unavailable", because their callers are not authenticated. */

@@ -20,10 +20,17 @@ import { RpcClientError } from "effect/rpc/RpcClientError"
 import * as RpcSerialization from "effect/rpc/RpcSerialization"
 import * as Socket from "effect/socket/Socket"
 import * as CallerHeader from "../../domain/access/CallerHeader.ts"
-import { ConnectionLost, EndpointUnreachable, RequestDied } from "../../domain/api/Errors.ts"
+import {
+  ConnectionLost,
+  EndpointUnreachable,
+  mayBeBehind,
+  mayBeBehindFiberId,
+  RequestDied
+} from "../../domain/api/Errors.ts"
 import * as ForwardedHeader from "../../domain/api/ForwardedHeader.ts"
 import { frameBytesMax, SealogApi } from "../../domain/api/SealogApi.ts"
 import { AccessDenied } from "../../domain/grants/Errors.ts"
+import type { MemberId } from "../../domain/Ids.ts"
 import { RequestCaller } from "../../services/rpc/RequestCaller.ts"
 import * as TraceParent from "../decorators/TraceParent.ts"
 import * as Dial from "../socket/Dial.ts"
@@ -43,7 +50,7 @@ const pingMillisDefault = 5_000
 const silenceMillisMax = 10_000
 
 /** The transport failures of any call, in addition to the errors that the node returns. */
-export type CallFailure = ConnectionLost | RequestDied
+export type CallFailure = ConnectionLost | EndpointUnreachable | RequestDied
 
 export type Rpc = RpcClient.FromGroup<typeof SealogApi, RpcClientError>
 
@@ -166,26 +173,35 @@ const unlessLost = <A, E>(call: Effect.Effect<A, E>): Effect.Effect<void, RpcCli
 
 /**
  * Marks a request as forwarded, with headers that name the recipient and the original caller. Any node other
- * than the recipient refuses the request with `NotLeader`.
+ * than the recipient refuses the request with `NotLeader`. `leader` returns the leader that this node knows.
  */
 export const marked = <A, E>(
   addressee: ForwardedHeader.Addressee,
-  request: Effect.Effect<A, E>
-): Effect.Effect<A, Exclude<E, AccessDenied>> =>
+  request: Effect.Effect<A, E>,
+  leader: () => MemberId | undefined = () => addressee.memberId
+): Effect.Effect<A, Exclude<E, AccessDenied> | EndpointUnreachable> =>
   Effect.flatMap(RequestCaller, (caller) =>
     RpcClient.withHeaders(request, {
       [ForwardedHeader.name]: ForwardedHeader.valueFor(addressee),
       [CallerHeader.name]: CallerHeader.encode(caller)
     })
   ).pipe(
-    // Raise `AccessDenied` as a defect, because the error types of the forwarding code do not include it.
-    // `Authorization` turns the defect back into an error for the client.
-    Effect.catch((failure) =>
-      failure instanceof AccessDenied
-        ? Effect.die(failure)
-        : Effect.fail(failure as Exclude<E, AccessDenied>)
+    Effect.catch(
+      (failure): Effect.Effect<never, Exclude<E, AccessDenied> | EndpointUnreachable> => {
+        if (!(failure instanceof AccessDenied))
+          return Effect.fail(failure as Exclude<E, AccessDenied>)
+        // A member of an earlier release calls a client unknown even while that member is behind.
+        if (failure.reason === "unknown" && addressee.memberId !== leader())
+          return Effect.fail(behindAt(`member ${addressee.memberId}`))
+        // Raise `AccessDenied` as a defect, because the error types of the forwarding code do not include it.
+        // `Authorization` turns the defect back into an error for the client.
+        return Effect.die(failure)
+      }
     )
   )
+
+const behindAt = (endpoint: string): EndpointUnreachable =>
+  new EndpointUnreachable({ endpoint, cause: mayBeBehind })
 
 /** Converts the transport errors, defects and interruptions of a call into typed failures. */
 export const answered = <A, E, R>(
@@ -200,6 +216,7 @@ export const answered = <A, E, R>(
         return Effect.fail(new ConnectionLost({ endpoint, cause: reasonOf(failure) }))
       }
       if (failure !== undefined) return Effect.fail(failure as Exclude<E, RpcClientError>)
+      if (Cause.interruptors(cause).has(mayBeBehindFiberId)) return Effect.fail(behindAt(endpoint))
       const defect = Cause.squash(cause)
       if (defect instanceof AccessDenied) return Effect.die(defect)
       // A server interrupts its remaining handlers when it stops. It also interrupts a backup that the client

@@ -14,6 +14,7 @@ import type { AccessRefused } from "../../domain/grants/Errors.ts"
 import type { FileState } from "../../domain/grants/UsedClusterKeys.ts"
 import type { KeyId, Pin } from "../../domain/Ids.ts"
 import type { MembershipChangeInProgress } from "../../domain/members/Errors.ts"
+import type { ReadRejection } from "../engine/RaftEngine.ts"
 import type { ProposeFailure } from "../requests/Coordinator.ts"
 
 export interface Granted {
@@ -63,10 +64,10 @@ export class AccessAdmin extends Context.Service<
      */
     readonly isClosed: () => boolean
     /**
-     * Waits until this node has applied all committed entries. If no leader confirms the commit index, the
-     * call returns anyway, and this node may still be behind.
+     * Waits until this node has applied all committed entries. Fails if no leader confirms the commit index,
+     * or if this node does not reach that index in time.
      */
-    readonly confirmed: Effect.Effect<void>
+    readonly confirmed: Effect.Effect<void, ReadRejection>
     /**
      * Gives a client access to the cluster. If the cluster's level is too low to store grants, the call first
      * raises the level. Raising the level cannot be undone.

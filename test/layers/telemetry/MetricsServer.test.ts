@@ -46,7 +46,7 @@ const served = (health: NodeHealth) => MetricsServer.serve(loopback, health, gua
 const servedSecurely = MetricsServer.serve(loopback, node(), {
   ...guard,
   isNeededLocally: true,
-  refusalOf: () => new AccessDenied({ reason: "notProven" })
+  refusalOf: () => Effect.succeed(new AccessDenied({ reason: "notProven" }))
 })
 
 interface Asking {

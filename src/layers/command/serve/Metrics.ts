@@ -20,6 +20,7 @@ import { ServerCertificate } from "../../../services/encryption/ServerCertificat
 import { AppliedState } from "../../../services/engine/AppliedState.ts"
 import { NodeStatus } from "../../../services/node/NodeStatus.ts"
 import * as DeniedRequests from "../../rpc/DeniedRequests.ts"
+import * as UnknownClients from "../../rpc/UnknownClients.ts"
 import * as ListenWait from "../../socket/ListenWait.ts"
 import { ServerKeys } from "../../socket/ServerKeys.ts"
 import * as MetricsServer from "../../telemetry/MetricsServer.ts"
@@ -30,6 +31,10 @@ const request = Operations.metrics
 
 const notProven = new AccessDenied({ reason: "notProven" })
 
+type Verdict = Effect.Effect<MetricsServer.Refusal | undefined>
+
+const mayBeBehind: Verdict = Effect.succeed("mayBeBehind")
+
 /**
  * Returns a function that checks whether a client may read the metrics. Run this effect only after the node
  * has started.
@@ -38,7 +43,8 @@ const makeAccessCheck = Effect.gen(function* () {
   const applied = yield* AppliedState
   const reportDenial = yield* DeniedRequests.make
   const { saw } = yield* AccessAdmin
-  return (pin: Pin | undefined, hostName: string): AccessDenied | undefined => {
+  const gate = yield* UnknownClients.make
+  const refusalOf = (pin: Pin | undefined, hostName: string): AccessDenied | undefined => {
     const { access } = applied.members
     const caller: AccessPolicy.Caller | undefined = pin && { _tag: "Client", pin }
     const refusal =
@@ -52,6 +58,12 @@ const makeAccessCheck = Effect.gen(function* () {
     )
     return refusal
   }
+  return (pin: Pin | undefined, hostName: string): Verdict =>
+    gate(
+      pin === undefined ? { _tag: "Stranger" } : { _tag: "Client", pin },
+      (): Verdict => Effect.sync(() => refusalOf(pin, hostName)),
+      () => mayBeBehind
+    )
 })
 
 export interface Options {
@@ -74,7 +86,10 @@ export const make = Effect.fnUntraced(function* (options: Options) {
       certificate,
       cluster: { current: () => node?.key.current(), all: () => node?.key.all() ?? [] }
     }),
-    refusalOf: (pin, hostName) => (node === undefined ? notProven : node.judge(pin, hostName))
+    refusalOf: (pin, hostName) => {
+      if (node !== undefined) return node.judge(pin, hostName)
+      return pin === undefined ? Effect.succeed(notProven) : mayBeBehind
+    }
   }
   const open = Effect.gen(function* () {
     if (listen === undefined) return undefined

@@ -1,0 +1,33 @@
+/**
+ * Decides when a node may call a client unknown (SPEC §21).
+ *
+ * The client's grant may be in an entry that this node has not applied yet. So the node first catches up with
+ * the leader. If it cannot, it neither serves nor denies the client, and sends the client to another node.
+ * Proof: `test/layers/rpc/UnknownClients.test.ts`.
+ */
+import * as Effect from "effect/Effect"
+import type { Caller } from "../../domain/access/Caller.ts"
+import { grantOf } from "../../domain/grants/Access.ts"
+import { AccessAdmin } from "../../services/administration/AccessAdmin.ts"
+
+/**
+ * Continues with `authorize` once this node's grants can decide about the caller, and otherwise with
+ * `sendElsewhere`. A caller that has a grant does not wait, and `authorize` is then called at once.
+ */
+export type Gate = <A, E, R>(
+  caller: Caller,
+  authorize: () => Effect.Effect<A, E, R>,
+  sendElsewhere: () => Effect.Effect<A, E, R>
+) => Effect.Effect<A, E, R>
+
+export const make: Effect.Effect<Gate, never, AccessAdmin> = Effect.gen(function* () {
+  const { confirmed, current } = yield* AccessAdmin
+  const isUnknown = (caller: Caller): boolean =>
+    caller._tag === "Client" && grantOf(current(), caller.pin) === undefined
+  return (caller, authorize, sendElsewhere) =>
+    isUnknown(caller)
+      ? Effect.flatMap(Effect.isSuccess(confirmed), (isConfirmed) =>
+          isConfirmed || !isUnknown(caller) ? authorize() : sendElsewhere()
+        )
+      : authorize()
+})
