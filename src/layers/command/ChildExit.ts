@@ -20,11 +20,18 @@ export class CommandNotRun extends Data.TaggedError("CommandNotRun")<{
     return this.exitCode ?? 1
   }
   override get message(): string {
+    // The text after an equals sign may be a secret. The system's message quotes the whole name too.
+    const name = this.name.replace(/=.*/s, "=…")
+    const { code } = this.cause
+    const systemReason = name === this.name ? SystemReason.of(this.cause) : code
     const reason =
-      this.cause.code === "E2BIG"
+      code === "E2BIG"
         ? "its environment and arguments are too large for this system"
-        : SystemReason.of(this.cause)
-    return `${this.name || "the empty command"} could not be run (${reason})`
+        : systemReason
+    const advice = /^\w+=/.test(name)
+      ? "; only a shell understands NAME=VALUE, so put `env` before it"
+      : ""
+    return `${name || "the empty command"} could not be run (${reason})${advice}`
   }
 }
 
