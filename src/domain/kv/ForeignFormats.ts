@@ -190,9 +190,15 @@ const isVersioned = Schema.is(
   })
 )
 
+/** Vault prints an empty `deletion_time` for a secret that it keeps. */
+const hasDeletionTime = Schema.is(
+  Schema.Struct({ metadata: Schema.Struct({ deletion_time: Schema.NonEmptyString }) })
+)
+
 /** Each field of the secret becomes a key. Vault's output lacks the secret's path, so `prefix` can add it. */
 export function vault(prefix: string): Reader {
   const parts = new JsonPartReader({ invalid: syntaxOf("vault") })
+  let isExpiring = false
   const entryOf = ([name, source]: readonly [string, string], at: number): Read<ExportedEntry> => {
     const place: Place = { format: "vault", line: 1, path: `field ${at + 1} of the secret` }
     if (source === "null") return refuse(place, 'null is ambiguous; write "", or remove the field')
@@ -203,6 +209,7 @@ export function vault(prefix: string): Reader {
   }
   const finish = ({ content, text }: Part): Entries => {
     if (!isVaultResponse(content)) return refuse(topOf("vault"), adviceOf("vault"))
+    isExpiring = isVersioned(content.data) && hasDeletionTime(content.data)
     const data = JsonSource.ofField(text, "data")!
     const secret = isVersioned(content.data) ? JsonSource.ofField(data, "data")! : data
     return secret === "null"
@@ -219,7 +226,11 @@ export function vault(prefix: string): Reader {
       Result.flatMap(
         parts.end(() => Result.void),
         finish
-      )
+      ),
+    warning: () =>
+      isExpiring
+        ? "the secret has a deletion time in Vault, but its keys will not expire here; delete them yourself, or put them again with --ttl"
+        : undefined
   }
 }
 

@@ -18,6 +18,8 @@ const vaultOf = (data: string): string =>
 const versioned = (data: string): string =>
   vaultOf(`{"data": ${data}, "metadata": {"created_time": "", "destroyed": false, "version": 1}}`)
 const secret = '{"data": "\\u003cx", "id": 9007199254740993, "tags": [\n "a b",\n 1.10\n]}'
+const deletedAt = (time: string): string =>
+  versioned(secret).replace('"destroyed"', `"deletion_time": "${time}", "destroyed"`)
 const fields = { "p/data": "<x", "p/id": "9007199254740993", "p/tags": '["a b",1.10]' }
 const env = `# c\nexport A = x#y # c\nB="1\\n\\"\n2" # c\rC='\\n$X'\nD=\nE=$A`
 
@@ -46,6 +48,8 @@ it.each([
   ["consul", "[]", {}, /^$/],
   ["vault", vaultOf(secret), fields, /^$/],
   ["vault", versioned(secret), fields, /^$/],
+  ["vault", deletedAt(""), fields, /^$/],
+  ["vault", deletedAt("2027-01-04T16:00:00.5Z"), fields, /deletion time.*not expire/],
   ["vault", versioned(secret).replace(": 1}", ': "1"}'), fields, /^$/],
   [
     "env",
