@@ -1,4 +1,5 @@
 /** Assertions for invariants. A broken invariant is a bug, so it becomes a defect and stops the node. */
+import * as MemoryShortage from "./MemoryShortage.ts"
 
 /** Thrown by {@link invariant}. Code must never catch it and continue. */
 export class InvariantViolated extends Error {
@@ -15,5 +16,4 @@ const bugNames: ReadonlyArray<unknown> = ["InvariantViolated", "RangeError", "Ty
 
 /** Whether the error comes from wrong code, and not from a disk, a network or a lack of memory. */
 export const isBug = (error: unknown): boolean =>
-  bugNames.includes((error as Partial<Error> | undefined)?.name) &&
-  !String(error).includes("allocation failed")
+  bugNames.includes((error as Partial<Error> | undefined)?.name) && !MemoryShortage.isCauseOf(error)

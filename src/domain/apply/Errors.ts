@@ -2,6 +2,7 @@
 import * as Schema from "effect/Schema"
 import * as Explanation from "../Explanation.ts"
 import { EncryptionApplyFailed, RaftUnwrapFailed } from "../encryption/Errors.ts"
+import * as MemoryShortage from "../MemoryShortage.ts"
 import * as ReadableError from "../ReadableError.ts"
 
 /**
@@ -28,7 +29,10 @@ export class ApplyFailed extends ReadableError.WithSchema<ApplyFailed>()("ApplyF
   get explanation(): Explanation.Explanation {
     const head = `log entry ${this.index} of term ${this.term} in group ${this.groupId} cannot be applied (${this.reason})`
     if (this.reason === "machineThrew") {
-      const advice = "fix the state machine and restart the node, which replays this entry"
+      const remedy = MemoryShortage.isCauseOf(this.cause)
+        ? `${MemoryShortage.remedy},`
+        : "fix the state machine"
+      const advice = `${remedy} and restart the node, which replays this entry`
       return { finding: `${head}: ${this.detail}`, advice: [advice] }
     }
     const { advice, finding } = Explanation.isOfferedBy(this.cause)

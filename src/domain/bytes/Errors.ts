@@ -5,6 +5,7 @@ import * as CacheAdvice from "../CacheAdvice.ts"
 import * as ErrorCode from "../ErrorCode.ts"
 import * as Explanation from "../Explanation.ts"
 import { isBug } from "../Invariant.ts"
+import * as MemoryShortage from "../MemoryShortage.ts"
 import * as ReadableError from "../ReadableError.ts"
 
 /**
@@ -89,6 +90,10 @@ export const ifDamaged = (advice: string): string =>
 
 /** Returns the advice for a failed write. LMDB's own codes are negative. */
 export function adviceOnWrite(cause: unknown): ReadonlyArray<string> {
+  if (MemoryShortage.isCauseOf(cause))
+    return [
+      `the node is stopping for lack of memory; ${MemoryShortage.remedy}, and restart the node`
+    ]
   if (isBug(cause))
     return ["the node is stopping because of a bug; keep its data, and report this message"]
   const restart = "the node is stopping, so check the disk and then restart the node"

@@ -31,6 +31,7 @@ import * as ErrorCode from "../../domain/ErrorCode.ts"
 import { KekUnavailable } from "../../domain/encryption/Errors.ts"
 import * as Halt from "../../domain/engine/Halt.ts"
 import { StateNotRebuilt } from "../../domain/integrity/Rebuild.ts"
+import * as MemoryShortage from "../../domain/MemoryShortage.ts"
 import { NodeHalted } from "../node/NodeHalted.ts"
 import * as ListenWait from "../socket/ListenWait.ts"
 import * as Arguments from "./Arguments.ts"
@@ -165,7 +166,9 @@ export const report = <A, E, R>(command: Effect.Effect<A, E, R>): Effect.Effect<
     }
     const json = jsonOf(error)
     if (!isBug(cause)) return printFailure(json, withName(error))
-    const message = loadFailureOf(error)
+    const message = MemoryShortage.isCauseOf(error)
+      ? `out of memory (${json.message}); ${MemoryShortage.remedy}`
+      : loadFailureOf(error)
     return message === undefined
       ? printFailure(json, `this is a bug: ${json.message}`)
       : printFailure({ ...json, message }, message)

@@ -17,7 +17,8 @@ import * as ReadableError from "../../domain/ReadableError.ts"
 import type { EngineFailure } from "../../services/engine/EngineFailure.ts"
 
 /**
- * The node halted on an unexpected error. This is a bug in the node, or in a layer that the program provides.
+ * The node halted on an unexpected error. Unless memory ran out, this is a bug in the node, or in a layer
+ * that the program provides.
  */
 export class NodeBug extends ReadableError.WithSchema<NodeBug>()("NodeBug", {
   cause: Schema.Defect()

@@ -1,9 +1,12 @@
-/** Which exit code a failure of a command has. */
+/** Which exit code and which message a failure of a command has. */
+import { PassThrough } from "node:stream"
 import { assert, describe, it } from "@effect/vitest"
 import * as Cause from "effect/Cause"
+import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import { RaftUnwrapFailed } from "../../../src/domain/encryption/Errors.ts"
 import * as CommandFailure from "../../../src/layers/command/Failure.ts"
+import { CommandProcess } from "../../../src/layers/command/Process.ts"
 import { NodeHalted } from "../../../src/layers/node/NodeHalted.ts"
 
 const codeOf = (exit: Exit.Exit<unknown, unknown>) => {
@@ -37,3 +40,15 @@ describe("the exit code of a command", () => {
     assert.strictEqual(codeOf(Exit.void), 0)
   })
 })
+
+it.effect.each([
+  [new RangeError("Failed to allocate memory"), /^sealog: out of memory .*free some memory/],
+  [new RangeError("offset is out of bounds"), /this is a bug/]
+] as const)("a command calls a defect a bug, unless memory ran out: %s", ([defect, expected]) =>
+  Effect.gen(function* () {
+    const stderr = new PassThrough()
+    const reported = Effect.exit(CommandFailure.report(Effect.die(defect)))
+    yield* Effect.provideService(reported, CommandProcess, { argv: [], stderr } as never)
+    assert.match(String(stderr.read()), expected)
+  })
+)
