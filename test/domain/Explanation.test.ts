@@ -1,10 +1,11 @@
 /** An error that quotes a damage keeps the whole finding, and replaces only the advice. */
 
 import { describe, expect, it } from "vitest"
-import { asApplyFailure } from "../../src/domain/apply/ApplyErrorMapping.ts"
+import { asApplyFailure, thrownByMachine } from "../../src/domain/apply/ApplyErrorMapping.ts"
 import { damageAdvice, RecordCorrupted } from "../../src/domain/bytes/Errors.ts"
 import * as Explanation from "../../src/domain/Explanation.ts"
 import * as Encryption from "../../src/domain/encryption/Errors.ts"
+import { remedyOf } from "../../src/domain/engine/Candidacy.ts"
 import { GroupId, LogIndex, NodeName } from "../../src/domain/Ids.ts"
 import { InvariantViolated } from "../../src/domain/Invariant.ts"
 import * as DamageHalt from "../../src/domain/integrity/DamageHalt.ts"
@@ -12,7 +13,9 @@ import { rebuildAdvice, recoverAdvice } from "../../src/domain/integrity/Mark.ts
 import { FileDamaged } from "../../src/domain/integrity/StateDamage.ts"
 import { ValueCorrupted } from "../../src/domain/kv/Errors.ts"
 import { LogCorrupted, LogWriteFailure } from "../../src/domain/log/Errors.ts"
+import * as RescueAdvice from "../../src/domain/RescueAdvice.ts"
 import type { Entry } from "../../src/domain/raft/Entry.ts"
+import { StateDamaged } from "../../src/domain/snapshot/Errors.ts"
 import { AppliedIndexOutsideLog, StateWriteFailure } from "../../src/domain/state/Errors.ts"
 import { NodeHalted } from "../../src/layers/node/NodeHalted.ts"
 import { RecoveryIncomplete } from "../../src/layers/operations/Recovery.ts"
@@ -103,7 +106,6 @@ it.each([
 
 it.each([
   [new RangeError("offset is out of bounds"), true],
-  [new RangeError("Array buffer allocation failed"), false],
   [new TypeError("node is undefined"), true],
   [new InvariantViolated("only an existing name is removed"), true],
   [Object.assign(new Error("Input/output error"), { code: 5 }), false],
@@ -115,4 +117,37 @@ it.each([
     new LogWriteFailure({ operation: "append", cause })
   ])
     expect([message.includes("a bug"), message.includes("disk")]).toEqual([isBug, !isBug])
+})
+
+it.each([
+  new RangeError("Array buffer allocation failed"),
+  Object.assign(new RangeError("Failed to allocate memory"), {
+    code: "ERR_MEMORY_ALLOCATION_FAILED"
+  }),
+  Object.assign(new Error("ENOMEM: not enough memory, write"), { code: "ENOMEM" }),
+  Object.assign(new Error("Cannot allocate memory"), { code: 12 })
+])("a write that fails with %s blames the memory, and neither a bug nor the disk", (cause) => {
+  expect(new NodeHalted({ cause }).message).not.toContain("bug")
+  const thrown = asApplyFailure(
+    thrownByMachine(cause),
+    { index: 1, term: 1 } as Entry,
+    0 as GroupId
+  )
+  expect((thrown as Error).message).toContain("free some memory")
+  for (const failure of [committing(cause), new LogWriteFailure({ operation: "append", cause })]) {
+    const { message } = new NodeHalted({ cause: failure })
+    expect(message).toContain("lack of memory")
+    expect(message).not.toMatch(/bug|disk|damaged/)
+  }
+})
+
+it.each([
+  ["a lost KEK", RescueAdvice.withoutKek],
+  ["a damaged last copy", recoverAdvice],
+  ["a damaged value", new ValueCorrupted({ groupId: 0, revision: 1, reason: "truncated" }).message],
+  ["a damaged state", new StateDamaged({ detail: "a row" }).message],
+  ["the end of encryption", new Encryption.EncryptionDisableUnsupported().message],
+  ["the last writer id", remedyOf("WriterIdsExhausted", { memberId: 1, members: [] })]
+])("the advice to export at %s says that the file is plaintext", (_, advice) => {
+  expect(advice).toMatch(/export.*the file is plaintext/)
 })

@@ -43,5 +43,5 @@ export function remedyOf(
 const remedies: Readonly<Record<RenouncedReason, string>> = {
   LocalEpochExhausted: "rotate the raft key",
   LocalEpochRollback: "replace the node, because its disk is an old copy or a clone",
-  WriterIdsExhausted: "export the data into a new cluster, because every writer id is taken"
+  WriterIdsExhausted: `export the data ${RescueAdvice.plaintextNote} into a new cluster, because every writer id is taken`
 }

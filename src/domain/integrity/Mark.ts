@@ -23,7 +23,7 @@ export const isConvicted = (reason: Reason | undefined): boolean =>
   reason !== undefined && reason !== "differs"
 
 /** What to do with a last copy that cannot be repaired in place. */
-export const recoverAdvice = `Check first: ${RescueAdvice.withoutKek} with --skip-damaged. Otherwise stop the node, run \`sealog recover --data-dir DIRECTORY --into NEW --skip-damaged\`, and start the node on NEW`
+export const recoverAdvice = `Check first: ${RescueAdvice.withoutKek}, adding --skip-damaged. Otherwise stop the node, run \`sealog recover --data-dir DIRECTORY --into NEW --skip-damaged\`, and start the node on NEW`
 
 /** What a node that is not the last copy says when it halts at damage. */
 export const rebuildAdvice =

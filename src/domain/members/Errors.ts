@@ -8,6 +8,7 @@ import * as Schema from "effect/Schema"
 import { CapabilityReason, sentenceOf } from "../capability/Reason.ts"
 import { MemberId, NodeName } from "../Ids.ts"
 import * as ReadableError from "../ReadableError.ts"
+import * as RescueAdvice from "../RescueAdvice.ts"
 import * as ShellCommand from "../ShellCommand.ts"
 
 /** No member has this name. */
@@ -179,8 +180,7 @@ export class PeerNotRegistered extends ReadableError.WithSchema<PeerNotRegistere
 }
 
 const registrationAdvice = {
-  WriterIdsExhausted:
-    "every writer id of this cluster is taken; export the data and load it into a new cluster",
+  WriterIdsExhausted: `every writer id of this cluster is taken; export the data ${RescueAdvice.plaintextNote}, and load it into a new cluster`,
   KeyUnknown: "the data key for the log no longer exists; try again"
 } as const
 

@@ -2,6 +2,7 @@
 import * as Schema from "effect/Schema"
 import * as CacheAdvice from "../CacheAdvice.ts"
 import * as ReadableError from "../ReadableError.ts"
+import * as RescueAdvice from "../RescueAdvice.ts"
 
 /** The bytes are not a snapshot, or the snapshot is incomplete or damaged. */
 export class SnapshotCorrupted extends ReadableError.WithSchema<SnapshotCorrupted>()(
@@ -78,8 +79,7 @@ export class StateDamaged extends ReadableError.WithSchema<StateDamaged>()("Stat
   detail: Schema.String
 }) {
   override get message(): string {
-    const advice =
-      "run `sealog check`, and use a healthy member. If there is none, save the other keys with `sealog kv export --skip-damaged` or `sealog recover --skip-damaged`"
+    const advice = `run \`sealog check\`, and use a healthy member. If there is none, save the other keys with \`sealog kv export --skip-damaged\` ${RescueAdvice.plaintextNote} or \`sealog recover --skip-damaged\``
     return `the state is damaged, so it was not copied: ${this.detail}; ${CacheAdvice.repairOr(advice)}`
   }
 }

@@ -34,7 +34,7 @@ export class QuorumMissing extends Data.TaggedError("QuorumMissing")<{
       return `${this.nodeName} does not know the cluster's voters yet; ask another node`
     const count = voters.filter(({ isReachable }) => !isReachable).length
     const rescue = this.rescue === undefined ? "" : `; ${this.rescue}`
-    return `${this.nodeName} cannot reach a quorum: ${count} of ${voters.length} voters ${count === 1 ? "does" : "do"} not answer${rescue}. Start ${absentOf(this.members).join(", ")}, or check the network. If those nodes are permanently lost, see \`sealog recover --help\``
+    return `${this.nodeName} cannot reach a quorum: ${count} of ${voters.length} voters ${count === 1 ? "does" : "do"} not answer${rescue}. Start ${absentOf(this.members).join(", ")}, or check the network. If you cannot, stop nothing yet, and see \`sealog recover --help\``
   }
 }
 
