@@ -29,6 +29,14 @@ const chain = Effect.gen(function* () {
   ).toEqual(["start", ...numbers.slice(0, -1).map(String)])
 })
 
+/** Puts and transactions with gets take turns on one key. */
+const mixed = Effect.gen(function* () {
+  const txn = Kv.txn({ onSuccess: [KvOperation.get("0"), KvOperation.put("1", "v")] })
+  const calls = Array.from({ length: 12 }, () => [txn, Kv.put("1", "v")]).flat()
+  const revisions = (yield* Effect.all(calls, together)).map(({ revision }) => revision)
+  expect(revisions).toEqual(calls.map((_, at) => revisions[0]! + at))
+})
+
 it.live(
   "transactions with gets work in a cluster of two releases, whichever member leads and whichever receives them",
   (context) =>
@@ -52,7 +60,10 @@ it.live(
           ...ProcessCluster.socketOf(places[1]!)
         )
         for (const { address } of nodes)
-          yield* Effect.provide(chain, SealogClient.layer({ endpoints: [address] }))
+          yield* Effect.provide(
+            Effect.andThen(chain, mixed),
+            SealogClient.layer({ endpoints: [address] })
+          )
       }
     })
 )

@@ -60,7 +60,6 @@ export const make = Effect.fnUntraced(function* (
     outbox.call((end) => ({
       key,
       bytes: key.length,
-      isAlone: false,
       startedAt: nowMillis(),
       attemptCount: 0,
       end,

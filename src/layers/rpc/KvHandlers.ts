@@ -91,7 +91,7 @@ const withOffers = <A, E>({ txnExpiring }: KvStore["Service"], response: Effect.
     Effect.map(response, (answers) => ({
       ...answers,
       ...(connection && { hasDirectPath: true }),
-      ...(txnExpiring && { hasLifetimes: true, hasGets: true })
+      ...(txnExpiring && { hasLifetimes: true, hasGets: true, keepsOrder: true })
     }))
   )
 

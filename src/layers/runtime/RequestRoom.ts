@@ -1,5 +1,6 @@
 /** Waits for the bytes of a `ByteBudget`. Proof: `test/layers/rpc/ResponseBudget.test.ts`. */
 import * as Effect from "effect/Effect"
+import type { Pin } from "../../domain/Ids.ts"
 import type { ByteBudget, ConnectionBudget } from "../../domain/shares/ByteBudget.ts"
 import type { Room } from "../../services/requests/KvStore.ts"
 
@@ -17,13 +18,13 @@ export class RequestRoom implements Room {
     this.connection = connection
   }
 
-  take(bytes: number): Effect.Effect<void> {
+  take(bytes: number, caller?: Pin): Effect.Effect<void> {
     return Effect.callback((resume) => {
       const granted = (next: Effect.Effect<void> = this.afterWait) => {
         this.bytes += bytes
         resume(next)
       }
-      const reservation = { bytes, granted }
+      const reservation = { bytes, caller, granted }
       if (this.budget.take(this.connection, reservation)) return granted(Effect.void)
       return Effect.sync(() => this.budget.withdraw(this.connection, reservation))
     })

@@ -11,9 +11,9 @@ class Takers {
   readonly connections = Array.from({ length: 4 }, () => new ConnectionBudget())
   readonly granted: Array<string> = []
 
-  take(at: number, bytes: number, name = `${at}`): void {
+  take(at: number, bytes: number, name = `${at}`, caller?: Pin): void {
     const granted = () => void this.granted.push(name)
-    if (this.budget.take(this.connections[at]!, { bytes, granted })) granted()
+    if (this.budget.take(this.connections[at]!, { bytes, caller, granted })) granted()
   }
 
   giveBack(at: number, bytes: number): void {
@@ -55,6 +55,19 @@ describe("the memory budget for responses to clients", () => {
     expect(takers.granted).toEqual(["0", "1"])
     takers.giveBack(0, 10)
     expect(takers.granted).toEqual(["0", "1", "much", "little"])
+  })
+
+  it("queues a request for 0 bytes only behind its own caller and connection, and then needs no turn for it", () => {
+    const takers = new Takers()
+    for (const at of [0, 1]) takers.take(at, 10)
+    takers.take(2, 10, "large")
+    takers.take(3, 10, "next turn")
+    for (const name of ["a", "b"]) takers.take(2, 0, name)
+    takers.take(2, 0, "other caller", "pin" as Pin)
+    takers.take(0, 0, "other connection")
+    expect(takers.granted.slice(2)).toEqual(["other caller", "other connection"])
+    takers.giveBack(0, 10)
+    expect(takers.granted.slice(4)).toEqual(["large", "a", "b"])
   })
 
   it("serves the next request when a waiting request is withdrawn", () => {

@@ -3,7 +3,7 @@ import { describe, expect, it } from "vitest"
 import * as KvFrame from "../../../src/domain/api/KvFrame.ts"
 import { bounds, CallQueue } from "../../../src/layers/client/CallQueue.ts"
 
-const call = (name: string, { bytes = 1, isAlone = false } = {}) => ({ name, bytes, isAlone })
+const call = (name: string, { bytes = 1, resultBytes = 0 } = {}) => ({ name, bytes, resultBytes })
 const namesOf = (frame: ReadonlyArray<{ readonly name: string }>) =>
   frame.map(({ name }) => name).join("")
 
@@ -19,15 +19,17 @@ describe("the queue of a client's calls", () => {
     expect([queue.count, queue.bytes]).toEqual([0, 0])
   })
 
-  it("limits each batch of calls by count and bytes, and puts an `isAlone` call in a batch of its own", () => {
+  it("limits each batch of calls by count, by bytes and by the bytes of possible results", () => {
     const queue = new CallQueue<ReturnType<typeof call>>()
     for (let at = 0; at <= KvFrame.countMax; at++) queue.add(call("x"))
     expect(queue.takeFrame()).toHaveLength(KvFrame.countMax)
     queue.add(call("l", { bytes: KvFrame.contentBytesMax }))
-    queue.add(call("s", { isAlone: true }))
+    for (const name of "RsT")
+      queue.add(call(name, { resultBytes: name === "s" ? 0 : KvFrame.resultBytesMax }))
     queue.add(call("m", { bytes: KvFrame.contentBytesMax }))
-    const frames = Array.from({ length: 5 }, () => namesOf(queue.takeFrame()))
-    expect(frames).toEqual(["x", "l", "s", "m", ""])
+    const take = () => queue.takeFrame(undefined, ({ resultBytes }) => resultBytes)
+    const frames = Array.from({ length: 6 }, () => namesOf(take()))
+    expect(frames).toEqual(["x", "l", "Rs", "T", "m", ""])
   })
 
   it("limits the count and bytes of waiting calls, admits an oversized call only when empty, and has space again after a call is withdrawn", () => {
