@@ -11,6 +11,7 @@ import * as Result from "effect/Result"
 import * as KvFrame from "../../domain/api/KvFrame.ts"
 import { NotLeader } from "../../domain/engine/Errors.ts"
 import * as Command from "../../domain/kv/Command.ts"
+import * as KvResult from "../../domain/kv/Result.ts"
 import * as Txn from "../../domain/kv/Txn.ts"
 import * as Limits from "../../domain/Limits.ts"
 import type { StoredValue } from "../../domain/machine/ValueStore.ts"
@@ -68,9 +69,12 @@ const make = Effect.gen(function* () {
       const { compares, onFailure, onSuccess } = options
       const txn = { _tag: "Txn", compares, onSuccess, onFailure } as const
       return Txn.isReadOnly(txn)
-        ? unlessRefused(Command.txnRefusalOf(txn), () =>
-            retryRead(call("KvTxn", { compares, onSuccess, onFailure }))
-          )
+        ? unlessRefused(Command.txnRefusalOf(txn), () => {
+            const read = retryRead(call("KvTxn", { compares, onSuccess, onFailure }))
+            return inRoom(options.room, Txn.answerBytesMax(txn), read, (result) =>
+              KvResult.bytesOf({ _tag: "TxnDone", ...result })
+            )
+          })
         : Effect.mapError(Effect.map(writes.txn(options), OwnResults.ofTxn), ClientFailure.ofWrite)
     },
     txnExpiring: (options) =>

@@ -26,7 +26,7 @@ import type {
 type Tag = KvResult.KvResult["_tag"]
 type ResultOf<T extends Tag> = Extract<KvResult.KvResult, { readonly _tag: T }>
 type Fields<T extends Tag> = Omit<ResultOf<T>, "_tag">
-type Freshness = Pick<ReadOptions, "atLeast">
+type TxnReadOptions = Pick<ReadOptions, "atLeast" | "room">
 
 export interface Options<E, F> {
   /** Runs a write that is within the limits, and returns the state machine's encoded result. */
@@ -35,7 +35,7 @@ export interface Options<E, F> {
     session: WriteOptions["session"]
   ) => Effect.Effect<Uint8Array, E>
   /** Runs a transaction that only reads. */
-  readonly read: (txn: TxnOptions, options: Freshness) => Effect.Effect<KvResult.KvResult, F>
+  readonly read: (txn: TxnOptions, options: TxnReadOptions) => Effect.Effect<KvResult.KvResult, F>
   /** The outcome of a call whose result belongs to another kind of call. */
   readonly mismatch: Effect.Effect<never, NoInfer<E>>
 }
@@ -62,7 +62,7 @@ export interface WriteMethods<E, F> {
     options?: WriteOptions
   ) => Effect.Effect<Fields<"Deleted">, PlainFailure<E> | KvErrors.KeyRefusal>
   readonly txn: (
-    options: TxnOptions & WriteOptions & Freshness
+    options: TxnOptions & WriteOptions & TxnReadOptions
   ) => Effect.Effect<Fields<"TxnDone">, TxnFailure<E> | F>
   readonly txnExpiring: (
     options: ExpiringTxnOptions
@@ -86,12 +86,13 @@ export function make<E, F>({ mismatch, read, write }: Options<E, F>): WriteMetho
   const run = <T extends Tag, Failure>(
     tag: T,
     command: KvFrame.Write["command"],
-    options: (WriteOptions & Freshness) | undefined
+    options: (WriteOptions & TxnReadOptions) | undefined
   ) =>
     unlessRefused(refusalOf(command), () =>
       command._tag === "Txn" && Txn.isReadOnly(command)
-        ? Effect.flatMap(read(command as TxnOptions, { atLeast: options?.atLeast }), (result) =>
-            fieldsOf(tag, result)
+        ? Effect.flatMap(
+            read(command as TxnOptions, { atLeast: options?.atLeast, room: options?.room }),
+            (result) => fieldsOf(tag, result)
           )
         : Effect.flatMap(write(command, options?.session), (bytes) =>
             fieldsOf(tag, Result.getOrUndefined(KvResult.decode(bytes)))

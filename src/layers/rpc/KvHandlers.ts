@@ -52,7 +52,14 @@ export const layer = KvApi.toLayer(
           )
         ),
       KvTxn: (payload, request) =>
-        transact(payload, (txn) => serve(request, withoutSessionLimit(store.txn(txn)))),
+        Txn.isReadOnly({ _tag: "Txn", ...payload })
+          ? Effect.flatMap(ResponseBudget, ({ read: room }) =>
+              serve(
+                request,
+                withoutSessionLimit(store.txn({ ...payload, session: undefined, room }))
+              )
+            )
+          : transact(payload, (txn) => serve(request, withoutSessionLimit(store.txn(txn)))),
       KvTxnExpiring: (payload, request) =>
         transact(payload, (txn) =>
           serve(request, withoutSessionLimit(ExpiringWrites.txn(store, txn)))

@@ -6,7 +6,9 @@ import * as PlainClient from "../../../scripts/processes/PlainClient.ts"
 import * as ChangeFrame from "../../../src/domain/api/ChangeFrame.ts"
 import type { Revision } from "../../../src/domain/Ids.ts"
 import * as Limits from "../../../src/domain/Limits.ts"
+import { KvStore } from "../../../src/services/requests/KvStore.ts"
 import { Telemetry } from "../../../src/services/telemetry/Telemetry.ts"
+import * as FrontedCluster from "../../support/FrontedCluster.ts"
 import { servedNode } from "../../support/ServedNode.ts"
 import * as Sockets from "../../support/Sockets.ts"
 import * as UnreadingClient from "../../support/UnreadingClient.ts"
@@ -42,6 +44,46 @@ describe("the responses to a client that does not read from its socket", () => {
         })
         assert.strictEqual(results[0]?._tag, "Found")
         yield* Sockets.until(() => depths.answerBytes() === 0)
+      })
+  )
+})
+
+describe("a transaction that only reads", () => {
+  const get = { _tag: "Get", key: Buffer.from("k") } as const
+  const txn = { compares: [], onSuccess: [get], onFailure: [] }
+
+  it.live("counts against the 8 MiB of its connection's reads", () =>
+    Effect.gen(function* () {
+      const { depths, to } = yield* serve
+      const client = yield* PlainClient.connect(to)
+      yield* client.put("k", new Uint8Array(Limits.valueBytesMax))
+      const other = yield* UnreadingClient.connecting(to)
+      other.request("KvTxn", txn, 200)
+      yield* Sockets.until(() => depths.answerBytes() >= 8 * Limits.mebibyte)
+      assert.strictEqual((yield* client.txn(txn)).results[0]?._tag, "Found")
+      assert.isAtMost(depths.answerBytes(), 9 * Limits.mebibyte)
+      other.kill()
+      yield* Sockets.until(() => depths.answerBytes() === 0)
+    })
+  )
+
+  it.effect(
+    "reserves memory only once its read is confirmed, and then keeps only its result's size",
+    () =>
+      Effect.gen(function* () {
+        const { at, crash, followers, leader } = yield* FrontedCluster.elected()
+        const sizes: Array<number> = []
+        const settle = (bytes: number) => void sizes.push(bytes)
+        const room = { settle, take: (bytes: number) => Effect.sync(() => settle(bytes)) }
+        const read = at(
+          leader,
+          Effect.flatMap(KvStore, (store) => store.txn({ ...txn, room }))
+        )
+        yield* FrontedCluster.inTime(read)
+        assert.deepStrictEqual(sizes.splice(0), [Limits.valueBytesMax, 16])
+        yield* Effect.forEach(followers, crash)
+        yield* FrontedCluster.inTime(Effect.flip(read))
+        assert.deepStrictEqual(sizes, [])
       })
   )
 })
