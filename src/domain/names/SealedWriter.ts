@@ -208,17 +208,18 @@ export class SealedWriter {
 
   /**
    * Checks the next batch of tree nodes. A node that is sealed under an earlier key is added to the current
-   * write, which seals it under the active key.
+   * write, which seals it under the active key. The batch grows with the write, to outpace new nodes.
    */
   private sweep(): void {
     const { keys, pending } = this.reader
-    const page = this.stored.range("names", { from: this.sweepFrom, limit: this.sweepCount })
+    const limit = Math.max(this.sweepCount, pending.size)
+    const page = this.stored.range("names", { from: this.sweepFrom, limit })
     for (const { key, value } of page) {
       const id = Buffer.from(key).readUIntBE(0, idBytes)
       const isCurrent = pending.has(id) || headerOf(value).keyId === keys.active.id
       if (!isCurrent) pending.set(id, keys.openNode(id, value))
     }
-    this.endsSweep = page.length < this.sweepCount
+    this.endsSweep = page.length < limit
     this.sweepFrom = this.endsSweep ? undefined : behind(page.at(-1)!.key)
   }
 }

@@ -206,6 +206,16 @@ describe("a sealed file", () => {
     expect(disk.range("names", {}).filter(({ value }) => headerOf(value).keyId !== 2)).toEqual([])
   })
 
+  it("ends that sweep even if each write adds more name tree nodes than a sweep usually inspects", () => {
+    const store = storeAfter([...sealingRows(1), ...puts(300)])
+    store.write([sidecarRow(2)])
+    for (let round = 1; store.file.hasWork && round <= 20; round++)
+      store.write(Array.from({ length: 300 }, (_, at) => put(300 * round + at)))
+    expect(store.file.hasWork).toBe(false)
+    const nodes = store.disk.range("names", {})
+    expect(nodes.filter(({ value }) => headerOf(value).keyId !== 2)).toEqual([])
+  })
+
   it("still reads from undamaged name tree nodes after a write has hit a damaged node", () => {
     const { disk } = storeAfter([...sealingRows(1), ...puts(300)])
     const leaf = disk.range("names", {}).find(({ value }) => headerOf(value).names > 0)!
