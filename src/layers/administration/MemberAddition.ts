@@ -192,7 +192,10 @@ const makeRequireCapable = Effect.fnUntraced(function* (facts: () => Administrat
   })
 })
 
-/** Waits until a learner has every entry that was committed when the wait began. Polls once per tick. */
+/**
+ * Waits until a learner has every entry that was committed when the wait began, and lags so little that it
+ * can be promoted. Polls once per tick.
+ */
 const makeAwaitCatchUp = Effect.fnUntraced(function* (facts: () => Administration.Facts) {
   const leading = yield* LeadingTerm.make
   const { learnerCatchUpTimeoutMillis, tickMillis } = yield* NodeConfig
@@ -206,7 +209,10 @@ const makeAwaitCatchUp = Effect.fnUntraced(function* (facts: () => Administratio
         // Another caller may have removed or promoted the learner in the meantime.
         const isLearner =
           state.members.byId.has(member.id) && Administration.isLearner(state, member)
-        if (!isLearner || (state.matchOf(member.id) ?? 0) >= until) return
+        const hasCaughtUp =
+          (state.matchOf(member.id) ?? 0) >= until &&
+          Administration.lagOf(state, member) <= state.lagMax
+        if (!isLearner || hasCaughtUp) return
         if ((yield* RunningClock.nowMillis) >= deadline) {
           return yield* Administration.lagging(state, member)
         }

@@ -1,6 +1,9 @@
 /**
  * Keeps the log entries that a member needs after a snapshot (SPEC §16). Without them, a member behind a slow
  * link would need the next snapshot as soon as the last one has arrived.
+ *
+ * If the link is faster than the writes, those entries are smaller than the snapshot. So the log may grow by
+ * the size of the state, if the disk has plenty of room.
  * Proof: `test/layers/engine/CatchUpHold.test.ts`.
  */
 import * as Effect from "effect/Effect"
@@ -9,6 +12,10 @@ import * as Scope from "effect/Scope"
 import type { LogIndex, MemberId } from "../../domain/Ids.ts"
 import type { Status } from "../../domain/raft/Status.ts"
 import { LogCompaction } from "../../services/engine/LogCompaction.ts"
+import { DamageMark } from "../../services/integrity/DamageMark.ts"
+import { NodeConfig } from "../../services/node/NodeConfig.ts"
+import { FreeSpace } from "../../services/storage/FreeSpace.ts"
+import { StateStore } from "../../services/storage/StateStore.ts"
 
 const pollMillis = 1_000
 /** The hold ends if the member acknowledges nothing new for this many polls. */
@@ -23,7 +30,15 @@ export type CatchUpHold = (
 
 export const make = Effect.fnUntraced(function* (status: () => Status) {
   const { hold } = yield* LogCompaction
+  const mark = yield* DamageMark
+  const space = yield* FreeSpace
+  const store = yield* StateStore
+  const { freeBytesMin } = yield* NodeConfig
   const engineScope = yield* Effect.scope
+  const spareBytes = (): number => {
+    const stateBytes = mark.unlessDamaged(() => store.sizeOf().usedBytes) ?? 0
+    return Math.min(stateBytes, Math.max(0, space.freeBytes() - 2 * freeBytesMin) / 4)
+  }
   /** A member has caught up once it has everything that was committed at the previous poll. */
   const caughtUp = Effect.fnUntraced(function* (peer: MemberId) {
     let idleCount = 0
@@ -42,7 +57,7 @@ export const make = Effect.fnUntraced(function* (status: () => Status) {
         ? release
         : Effect.forkIn(Effect.andThen(caughtUp(peer), release), engineScope)
     })
-    yield* Scope.provide(hold(index), scope)
+    yield* Scope.provide(hold(index, spareBytes()), scope)
   })
   return holdFor
 })

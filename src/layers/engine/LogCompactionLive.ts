@@ -57,8 +57,13 @@ export const make = Effect.fnUntraced(function* (options: Options) {
     bytesMax: config.compactionBytes,
     tailEntries: config.compactionTailEntries
   }
-  const limits = () => adapt?.(configured) ?? configured
-  const holds = new Set<{ readonly index: LogIndex }>()
+  const holds = new Set<{ readonly index: LogIndex; readonly spareBytes: number }>()
+  const limits = (): Compaction.CompactionLimits => {
+    const usual = adapt?.(configured) ?? configured
+    if (holds.size === 0) return usual
+    const spareBytes = Math.max(...Array.from(holds, (hold) => hold.spareBytes))
+    return { ...usual, bytesMax: usual.bytesMax + spareBytes }
+  }
   /** A damaged member sends no snapshot, so the last sound member may need its entries to catch up. */
   const keepsAll = (): boolean => Mark.isConvicted(mark.current()) && obstacle() !== "noPeers"
   const heldIndex = (): LogIndex | undefined => {
@@ -149,9 +154,9 @@ export const make = Effect.fnUntraced(function* (options: Options) {
         hasWork.openUnsafe()
         return Effect.raceFirst(Deferred.await(done), Deferred.await(failure))
       }),
-    hold: (index) =>
+    hold: (index, spareBytes = 0) =>
       Effect.suspend(() => {
-        const hold = { index }
+        const hold = { index, spareBytes }
         return Effect.acquireRelease(
           Effect.sync(() => void holds.add(hold)),
           () => Effect.sync(() => holds.delete(hold))

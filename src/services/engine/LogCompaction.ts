@@ -28,10 +28,10 @@ export class LogCompaction extends Context.Service<
       through: LogIndex
     ) => Effect.Effect<void, LogWriteFailure | RecordCorrupted | StateWriteFailure>
     /**
-     * Keeps the entries after `index` until the scope closes, as far as `compactionBytes` allows. `forget`
-     * ignores a hold.
+     * Keeps the entries after `index` until the scope closes, while the log exceeds `compactionBytes` by at
+     * most `spareBytes`. `forget` ignores a hold.
      */
-    readonly hold: (index: LogIndex) => Effect.Effect<void, never, Scope.Scope>
+    readonly hold: (index: LogIndex, spareBytes?: number) => Effect.Effect<void, never, Scope.Scope>
     /** Fails when a compaction fails. A failed compaction halts the engine, like a failed `persist`. */
     readonly failed: Effect.Effect<never, LogWriteFailure | RecordCorrupted | StateWriteFailure>
   }
