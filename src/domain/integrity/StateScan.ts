@@ -49,6 +49,22 @@ export function unlessDamaged<A>(read: () => A): A | undefined {
   }
 }
 
+/**
+ * Returns where a pass continues after the key `last`, or `undefined` at the end of the table. If `view`
+ * lacks that key, the pass is among newer rows, and continues at the view's next row.
+ */
+export function keyAfter(
+  table: RowCheck.CheckedTable,
+  last: Uint8Array,
+  view: StateReader | undefined
+): Uint8Array | undefined {
+  const rows = view && unlessDamaged(() => view.range(table, { ...page, from: last, limit: 1 }))
+  if (rows === undefined) return behind(last)
+  const [row] = rows
+  if (row === undefined) return undefined
+  return row.damage === undefined && Buffer.compare(row.key, last) > 0 ? row.key : behind(last)
+}
+
 /** How often a scan reads one page again because damage has ended its view. */
 const repeatsMax = 8
 
@@ -70,8 +86,16 @@ export class StateScan {
     return this.tables.length === 0
   }
 
-  /** Verifies at least one page, and goes on until `isOver` returns true. */
-  advance(reader: StateReader, isOver: () => boolean): void {
+  /** The table that the scan is in, unless it is complete. */
+  get table(): RowCheck.CheckedTable | undefined {
+    return this.tables[0]
+  }
+
+  /**
+   * Verifies at least one page, and goes on until `isOver` returns true. `view` is for {@link keyAfter}, and
+   * applies only to the current table.
+   */
+  advance(reader: StateReader, isOver: () => boolean, view?: StateReader): void {
     const reading = unlessDamaged(() => readingOf(reader, this.opening))
     const isFirst = this.firstRevision === undefined
     if (
@@ -85,11 +109,17 @@ export class StateScan {
       return
     }
     this.firstRevision ??= reading.revision
-    do this.verifyPage(reader, reading, this.firstRevision)
+    const { table } = this
+    do this.verifyPage(reader, reading, this.firstRevision, this.table === table ? view : undefined)
     while (!this.isComplete && this.repeatCount === 0 && !isOver())
   }
 
-  private verifyPage(reader: StateReader, reading: Reading, firstRevision: Revision): void {
+  private verifyPage(
+    reader: StateReader,
+    reading: Reading,
+    firstRevision: Revision,
+    view: StateReader | undefined
+  ): void {
     const { from } = this
     const table = this.tables[0]!
     const until = endOf(table, firstRevision)
@@ -106,11 +136,14 @@ export class StateScan {
     else for (const row of damaged ?? []) this.findings.add(findingOf(table, row, reading))
     this.seenCount += rows?.length ?? 0
     const last = rows?.at(-1)
-    if (last !== undefined && Buffer.compare(last.key, from) >= 0) {
-      this.from = behind(last.key)
+    const isInOrder = last !== undefined && Buffer.compare(last.key, from) >= 0
+    const next = isInOrder ? keyAfter(table, last.key, view) : undefined
+    if (next !== undefined) {
+      this.from = next
       return
     }
-    if (rows?.length !== 0) this.findings.add({ problem: "unreadable", table, key: from })
+    if (!isInOrder && rows?.length !== 0)
+      this.findings.add({ problem: "unreadable", table, key: from })
     this.tables = this.tables.slice(1)
     this.from = noKey
   }

@@ -28,6 +28,7 @@ import * as CheckCalls from "./CheckCalls.ts"
 import * as ComparisonRun from "./ComparisonRun.ts"
 import * as MarkResponse from "./MarkResponse.ts"
 import * as OwnCheck from "./OwnCheck.ts"
+import * as TableEnd from "./TableEnd.ts"
 
 /** The pause between two pages of a comparison in the background. A page takes a few milliseconds. */
 const restMillis = 100
@@ -46,12 +47,13 @@ const make = Effect.gen(function* () {
   const calls = yield* CheckCalls.make(own)
   const checkLock = yield* Semaphore.make(1)
   const respondToMarks = yield* MarkResponse.make(calls, checkLock)
+  const beginPass = yield* TableEnd.make
   let comparisonCount = 0
 
   const compare = Effect.fnUntraced(function* (
     { byId, configuration }: Members,
     isConfirmed: boolean,
-    afterPage: ComparisonRun.Options["afterPage"]
+    pace: Pick<ComparisonRun.Options, "afterPage" | "viewOf">
   ) {
     const healths = yield* calls.healths
     const voters = isConfirmed && !Membership.isJoint(configuration) ? configuration.voters : []
@@ -65,7 +67,7 @@ const make = Effect.gen(function* () {
       members: [...byId.keys()],
       electorate: { trusted: new Set(trusted), voterCount: configuration.voters.length },
       answerMillisMax: 2 * readTimeoutMillis,
-      afterPage
+      ...pace
     })
   })
 
@@ -76,9 +78,13 @@ const make = Effect.gen(function* () {
       calls.ask(id, (member) => member.CheckScan())
     )
     const rowCount = mark.unlessDamaged(() => store.sizeOf(...RowCheck.tables).rowCount) ?? 0
-    const run = yield* compare(listed, wasConfirmed, (seenCount) => {
-      passes.comparison = { seenCount, rowCount }
-      return Effect.yieldNow
+    const viewOf = yield* beginPass
+    const run = yield* compare(listed, wasConfirmed, {
+      viewOf: (table, seenCount) => viewOf(table, seenCount, true),
+      afterPage: (seenCount) => {
+        passes.comparison = { seenCount, rowCount }
+        return Effect.yieldNow
+      }
     })
     const healths = yield* calls.healths
     const members = scans.map(({ answer, member: [id, { nodeName }] }) =>
@@ -89,7 +95,11 @@ const make = Effect.gen(function* () {
     const isClean = isConfirmed && members.every(({ result }) => result === "clean")
     const { comparedCount, writtenCount } = run
     return { isClean, isConfirmed, comparedCount, writtenCount, members } satisfies ClusterCheck
-  }).pipe(Effect.ensuring(Effect.sync(() => delete passes.comparison)), checkLock.withPermit)
+  }).pipe(
+    Effect.scoped,
+    Effect.ensuring(Effect.sync(() => delete passes.comparison)),
+    checkLock.withPermit
+  )
 
   const checkSlowly = Effect.gen(function* () {
     if (walkRisk() !== undefined) return
@@ -97,7 +107,7 @@ const make = Effect.gen(function* () {
     if (engine.status().role !== "Leader") return
     // A sole member has no list to confirm, and an idle node must not query the database of its log.
     if (applied.members.byId.size > 1 && !(yield* confirmed)) return
-    yield* compare(applied.members, true, () => Effect.sleep(restMillis))
+    yield* compare(applied.members, true, { afterPage: () => Effect.sleep(restMillis) })
   }).pipe(
     Effect.catchTag("NodeStopped", () => Effect.void),
     (check) => Periodic.once("daily check", check)

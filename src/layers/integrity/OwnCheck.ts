@@ -30,6 +30,7 @@ import { Telemetry } from "../../services/telemetry/Telemetry.ts"
 import * as StateScrub from "../cleanup/StateScrub.ts"
 import * as MonotonicClock from "../runtime/MonotonicClock.ts"
 import * as RunningClock from "../runtime/RunningClock.ts"
+import * as TableEnd from "./TableEnd.ts"
 
 const sliceMillis = 4
 /** In the background, a scan rests this many times as long as it works, so it uses 5 % of the thread. */
@@ -81,6 +82,7 @@ const makeScans = Effect.gen(function* () {
   surplusRows?.listen(markSurplus)
   markSurplus()
   const turn = yield* Semaphore.make(1)
+  const beginPass = yield* TableEnd.make
   /** While a caller waits, the running scan uses half of the thread, or all of it on an idle node. */
   let callerCount = 0
   const workCount = (): number => counters.entriesApplied + counters.reads
@@ -96,12 +98,14 @@ const makeScans = Effect.gen(function* () {
     const scan = new StateScan.StateScan(opening)
     const rowCount = mark.unlessDamaged(() => store.sizeOf(...RowCheck.tables).rowCount) ?? 0
     let work = { count: workCount(), atMillis: nowMillis() }
+    const viewOf = yield* beginPass
     for (;;) {
+      const view = yield* viewOf(scan.table!, scan.seenCount, callerCount > 0)
       const startedAt = nowMillis()
       // A new view has an empty cache, so the scan reads the nodes of the name tree from the file.
       const slice = Effect.map(store.snapshot, ({ reader }) => {
         const { count } = scan.findings
-        scan.advance(reader, () => nowMillis() - startedAt >= sliceMillis)
+        scan.advance(reader, () => nowMillis() - startedAt >= sliceMillis, view)
         if (scan.findings.count > count) mark.set("scan")
       })
       yield* Effect.scoped(slice)
@@ -133,7 +137,7 @@ const makeScans = Effect.gen(function* () {
     counters.scans += 1
     const hasChecksums = store.hasChecksums()
     return { rowCount: scan.seenCount, findingCount, findings, hasChecksums } satisfies Scanned
-  }).pipe(Effect.ensuring(Effect.sync(() => delete counters.passes.scan)))
+  }).pipe(Effect.scoped, Effect.ensuring(Effect.sync(() => delete counters.passes.scan)))
 
   const runUnlessFatal = Effect.gen(function* () {
     if (walkRisk() !== "proven") return yield* scanning(run)
