@@ -6,7 +6,6 @@
 
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
-import { SharedLogUnavailable } from "../../domain/database-log/Errors.ts"
 import { mebibyte } from "../../domain/Limits.ts"
 import type { SharedLog } from "../../services/database-log/SharedLog.ts"
 
@@ -23,13 +22,8 @@ const reportMillis = 10_000
 
 export function make(shared: Log): OpeningProgress {
   let step = "waiting for the cache or the database"
-  const noteOutage = <A, E extends Error>(call: Effect.Effect<A, E>): Effect.Effect<A, E> =>
-    Effect.mapError(call, (failure) => {
-      if (failure instanceof SharedLogUnavailable) step = "waiting for the database"
-      return failure
-    })
   const read: Log["read"] = (reading) =>
-    Effect.map(noteOutage(shared.read(reading)), (page) => {
+    Effect.map(shared.read(reading), (page) => {
       step = `replaying the entries after ${reading.after.index}, up to ${page.head.last.index}`
       return page
     })
@@ -37,7 +31,7 @@ export function make(shared: Log): OpeningProgress {
   const outline: Log["outline"] =
     outlineAfter &&
     ((after) =>
-      Effect.map(noteOutage(outlineAfter(after)), (page) => {
+      Effect.map(outlineAfter(after), (page) => {
         step = `listing the entries after ${after.index}, up to ${page.head.last.index}`
         return page
       }))

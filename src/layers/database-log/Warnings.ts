@@ -1,5 +1,6 @@
 /**
- * Logs each problem of a database once, however many logs meet it (SPEC §25).
+ * Logs each problem of a database once, however many logs meet it (SPEC §25). The warnings are urgent,
+ * because an opening can wait for the database for minutes.
  *
  * Proof: `test/layers/database-log/Warnings.test.ts`.
  */
@@ -8,6 +9,7 @@ import * as Predicate from "effect/Predicate"
 import type { SharedLogUnavailable } from "../../domain/database-log/Errors.ts"
 import * as PrintableText from "../../domain/PrintableText.ts"
 import * as RunningClock from "../runtime/RunningClock.ts"
+import * as UrgentWarning from "../runtime/UrgentWarning.ts"
 
 /** One success does not end a cause: old connections can work while new connections fail. */
 const quietMillis = 60_000
@@ -24,7 +26,7 @@ export class Warnings {
     return Effect.suspend(() => {
       if (this.messages.has(message)) return Effect.void
       this.messages.add(message)
-      return Effect.logWarning(message)
+      return UrgentWarning.log(message)
     })
   }
 
@@ -38,7 +40,7 @@ export class Warnings {
       this.causes.set(key, nowMillis)
       if (this.causes.size > causesMax) this.causes.delete(this.causes.keys().next().value!)
       if (isLogged) return Effect.void
-      return Effect.logWarning(PrintableText.inLine(`${redact(message)}${code}; ${advice}`))
+      return UrgentWarning.log(PrintableText.inLine(`${redact(message)}${code}; ${advice}`))
     })
   }
 

@@ -273,19 +273,6 @@ it("an instance logs each step of a long opening, and stops that once it serves"
     expect(progress()).toBe(text)
   }))
 
-it("the progress of an opening names an outage of the database", () =>
-  simulate(1, function* (service) {
-    yield* fill(service, { hasSnapshot: false })
-    const outage = yield* Effect.cached(Effect.sync(() => service.database.fallSilent()))
-    service.wrapLog = (log) => ({ ...paged(log, 3, outage), patienceMillis: 60_000 })
-    const { lines } = yield* service.start()
-    yield* pass(25)
-    expect(lines.all.map(({ message }) => message)).toContain(
-      "still opening the log: waiting for the database"
-    )
-    service.database.answerAgain()
-  }))
-
 it("an opening that reads the records of a second opener fails, and does not take the lead back", () =>
   simulate(1, function* (service) {
     yield* fill(service, { hasSnapshot: true })

@@ -4,6 +4,7 @@ import * as Effect from "effect/Effect"
 import * as Logger from "effect/Logger"
 import * as TestClock from "effect/testing/TestClock"
 import { SharedLogUnavailable } from "../../../src/domain/database-log/Errors.ts"
+import * as LogOutput from "../../../src/layers/command/serve/LogOutput.ts"
 import { Warnings } from "../../../src/layers/database-log/Warnings.ts"
 import { LogLines } from "../../support/LogLines.ts"
 
@@ -60,4 +61,24 @@ it.effect(
       expect(lines[0]?.message).toMatch(/@db\/app.*port=1/)
       expect(lines[0]?.message).not.toMatch(/secret|\n/)
     })
+)
+
+it.effect("a service logs the problems of its database at once, even before it serves", () =>
+  Effect.gen(function* () {
+    const lines: Array<string> = []
+    const write = (line: string) => void lines.push(line)
+    const { layer } = LogOutput.make({ format: "text", isLogged: () => true, write })
+    const warnings = new Warnings()
+    const outage = new SharedLogUnavailable({ log: "log", operation: "read", cause: "down" })
+    const all = [
+      Effect.logWarning("held back"),
+      warnings.failed(outage, "retrying"),
+      warnings.once("fsync")
+    ]
+    yield* Effect.provide(Effect.all(all), layer)
+    expect(lines).toEqual([
+      expect.stringContaining("down; retrying"),
+      expect.stringContaining("fsync")
+    ])
+  })
 )
