@@ -35,9 +35,17 @@ export interface CompactionLimits {
 export const databaseBytesMax = (snapshotBytes: number): number =>
   Math.max(Limits.mebibyte, snapshotBytes)
 
-/** Lowers the limits for a log in a database, because each takeover replays the entries. */
+/** Replaying a small entry takes about as long as loading this much of a snapshot. */
+const entryCostBytes = 8 * Limits.kibibyte
+
+/**
+ * Ties the limits of a log in a database to its last snapshot. Each compaction stores all data again, but
+ * each takeover replays the entries. So the replay may take as long as the rest of a takeover, whose fixed
+ * part equals half of the default `entriesMax`.
+ */
 export const inDatabase = (limits: CompactionLimits, snapshotBytes: number): CompactionLimits => ({
   ...limits,
+  entriesMax: Math.max(limits.entriesMax, limits.entriesMax / 2 + snapshotBytes / entryCostBytes),
   bytesMax: Math.min(limits.bytesMax, databaseBytesMax(snapshotBytes)),
   tailBytes: 256 * Limits.kibibyte
 })

@@ -319,7 +319,7 @@ export const forgetRollback = Flag.Boolean("forget-rollback").pipe(
   Flag.withDefault(false)
 )
 
-const count = (name: string, min: number, withDefault: number) =>
+const count = <Default>(name: string, min: number, withDefault: Default) =>
   Flag.Int(name).pipe(
     Flag.withFallbackConfig(Config.Int(variableOf(name))),
     Flag.withMetavar("ENTRIES"),
@@ -330,11 +330,10 @@ const count = (name: string, min: number, withDefault: number) =>
     Flag.withDefault(withDefault)
   )
 
-export const compactionEntries = count(
-  "compaction-entries",
-  1,
-  NodeConfigLive.defaults.compactionEntries
-).pipe(Flag.withDescription("Compact the log when it has more entries than this"))
+/** Has no default value, because the default limit of a log in a database grows with the data. */
+export const compactionEntries = count("compaction-entries", 1, undefined).pipe(
+  Flag.withDescription("Compact the log when it has more entries than this")
+)
 
 export const compactionTailEntries = count(
   "compaction-tail-entries",

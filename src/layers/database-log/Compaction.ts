@@ -23,6 +23,8 @@ import * as Snapshot from "./Snapshot.ts"
 export interface Options {
   readonly groupId: GroupId
   readonly settings?: NodeSettingsInput | undefined
+  /** Keeps the limit in entries from growing with the snapshot, although `settings` has no limit. */
+  readonly isEntryLimitFixed?: boolean | undefined
 }
 
 /** A program that sets one of the limits gets exactly the limits of the settings. */
@@ -50,7 +52,11 @@ const make = Effect.fnUntraced(function* (options: Options) {
     groupId,
     before,
     delay: Effect.suspend(() => (followsData() ? polls.awaitNext : Effect.void)),
-    adapt: (limits) => (followsData() ? Compaction.inDatabase(limits, snapshotBytes()!) : limits)
+    adapt: (limits) => {
+      if (!followsData()) return limits
+      const adapted = Compaction.inDatabase(limits, snapshotBytes()!)
+      return options.isEntryLimitFixed ? { ...adapted, entriesMax: limits.entriesMax } : adapted
+    }
   })
   return LogCompaction.of({
     ...compaction,

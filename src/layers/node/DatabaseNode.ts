@@ -110,9 +110,15 @@ export const afterReplay = (options: Options) =>
   Layer.provideMerge(Layer.effectDiscard(prepare(options)), guards)
 
 /** The node of `sealog serve`. Like a member, it exposes every service, and starts at the newest level. */
-export const served = (options: Options) =>
+export const served = ({
+  isEntryLimitFixed,
+  ...options
+}: Options & Pick<Compaction.Options, "isEntryLimitFixed">) =>
   open(options, (nodeName) => {
-    const replica = Node.replicaOn({ nodeName }, LogParts.of({ ...options, groupId }))
+    const replica = Node.replicaOn(
+      { nodeName },
+      LogParts.of({ ...options, groupId, isEntryLimitFixed })
+    )
     // A service stays open, so it compacts while it serves.
     const node = guards.pipe(
       Layer.provide(Node.replayed),

@@ -65,7 +65,7 @@ const { groupId } = Node
  *
  * @deprecated Meant only for Sealog itself. Use {@link layer} or {@link layerKv}.
  */
-export const log = LogParts.of({ groupId })
+export const log = LogParts.of({ groupId, isEntryLimitFixed: true })
 
 /**
  * Sets the default tick to one second. The node has no peers, so it needs no faster tick, and a slow tick

@@ -14,6 +14,12 @@ const extent = (first: number, last: number, bytes = 100) => ({
 })
 
 describe("log compaction", () => {
+  it("allows a log in a database more entries once its snapshot is large", () => {
+    const entriesMaxAt = (mebibytes: number) =>
+      Compaction.inDatabase({ ...limits, entriesMax: 20_000 }, mebibytes * 2 ** 20).entriesMax
+    expect([0, 78, 100, 1024].map(entriesMaxAt)).toEqual([20_000, 20_000, 22_800, 141_072])
+  })
+
   it("drops entries only once the log exceeds its limit, and keeps the last tailEntries entries up to the durably applied index", () => {
     expect(Compaction.through(extent(1, 20), at(20), limits)).toBeUndefined()
     expect(Compaction.through(extent(1, 21), at(21), limits)).toBe(16)

@@ -16,6 +16,7 @@ import * as Node from "../../../src/layers/node/Node.ts"
 import { MemoryDatabase, SharedLog, SharedLogMemory, SharedNode } from "../../../src/shared.ts"
 import { flip } from "../../support/FlippedRows.ts"
 import { kek } from "../../support/MemoryNode.ts"
+import * as SmallLogDefaults from "../../support/SmallLogDefaults.ts"
 
 const log = "documents"
 const document = "x".repeat(100 * kibibyte)
@@ -76,6 +77,30 @@ it.effect(
       for (let round = 0; round < 5; round++) yield* database.open()(save(20, 500, String))
       expect(database.savedBytes).toBeGreaterThan(0)
       expect(database.savedBytes).toBeLessThan(1.6 * 100 * document.length)
+    })
+)
+
+it.effect(
+  "small puts into a large shared log cause about 8 KiB of snapshots each, unless the program sets a limit",
+  () =>
+    Effect.gen(function* () {
+      yield* SmallLogDefaults.use
+      const database = new Database()
+      yield* database.open()(save(10, 500, String))
+      const puts = Effect.replicateEffect(
+        Effect.andThen(Kv.put("a", "1"), TestClock.adjust(50)),
+        400
+      )
+      const savedPerPut = (settings?) =>
+        Effect.suspend(() => {
+          database.savedBytes = 0
+          return Effect.map(database.open(settings)(puts), () => database.savedBytes / 400)
+        })
+      const byDefault = yield* savedPerPut()
+      expect(byDefault).toBeGreaterThan(4 * kibibyte)
+      expect(byDefault).toBeLessThan(12 * kibibyte)
+      const compactionEntries = SmallLogDefaults.entriesMax
+      expect(yield* savedPerPut({ compactionEntries })).toBeGreaterThan(32 * kibibyte)
     })
 )
 

@@ -133,7 +133,7 @@ export const run: (
 }, Effect.scoped)
 
 const settingsOf = (options: Common): NodeSettingsInput => ({
-  compactionEntries: options.compactionEntries,
+  ...(options.compactionEntries && { compactionEntries: options.compactionEntries }),
   compactionTailEntries: options.compactionTailEntries,
   keepHistoryBytes: (options.historyMebibytes ?? 0) * Limits.mebibyte,
   keyAgeMaxMillis: Duration.toMillis(Duration.days(options.keyDays)),

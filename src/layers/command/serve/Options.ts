@@ -45,7 +45,7 @@ export interface Common extends KekSource.KekFlags, Metrics.Options {
   readonly isExpiryOff?: boolean | undefined
   readonly ballastBytes: number
   readonly storeBytesMax: number
-  readonly compactionEntries: number
+  readonly compactionEntries?: number | undefined
   readonly compactionTailEntries: number
   /** The size of the history that is kept without watchers. 0 means none. */
   readonly historyMebibytes?: number | undefined
