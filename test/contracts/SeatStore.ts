@@ -70,3 +70,17 @@ export const durable = {
     expect(yield* read).toBe(Seat.bodyOf(one, 0))
   })
 }
+
+/** `on` provides the services of the named log. All logs are in one database. */
+export const keepsSeatsSeparate = Effect.fnUntraced(function* (on) {
+  const [first, beaten, taken] = [Seat.bodyOf(one, 0), Seat.bodyOf(one, 1), Seat.bodyOf(other, 0)]
+  const logs = ["idle", "beaten", "claimed", "recorded"]
+  for (const log of logs) expect(yield* claim(Seat.absent, first).pipe(on(log))).toBe(true)
+  yield* keep(one, 1).pipe(on("beaten"))
+  yield* claim(first, taken).pipe(on("claimed"))
+  yield* SeatStore.use(({ record }) => record({ expected: first, body: taken })).pipe(
+    on("recorded")
+  )
+  const seats = yield* Effect.forEach([...logs, "unused"], (log) => read.pipe(on(log)))
+  expect(seats).toEqual([first, beaten, taken, taken, Seat.absent])
+})

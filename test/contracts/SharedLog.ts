@@ -10,6 +10,7 @@ import type { TestContext } from "vitest"
 import { leading } from "./SharedLogLeading.ts"
 import { model } from "./SharedLogModel.ts"
 import { moved } from "./SharedLogMoved.ts"
+import { neighbours } from "./SharedLogNeighbours.ts"
 import { plainly } from "./SharedLogPlainly.ts"
 import { returning } from "./SharedLogReturning.ts"
 import { snapshots } from "./SharedLogSnapshots.ts"
@@ -21,6 +22,7 @@ export const cases: Cases = {
   ...returning,
   ...snapshots,
   ...moved,
+  ...neighbours,
   ...model
 }
 

@@ -4,11 +4,16 @@ import * as Effect from "effect/Effect"
 import { MemoryDatabase } from "../../../src/layers/database-log/MemoryDatabase.ts"
 import * as SeatMemory from "../../../src/layers/database-log/SeatMemory.ts"
 import * as SharedLogMemory from "../../../src/layers/database-log/SharedLogMemory.ts"
-import { durable, prompt } from "../../contracts/SeatStore.ts"
+import { durable, keepsSeatsSeparate, prompt } from "../../contracts/SeatStore.ts"
+
+const on = (database: MemoryDatabase, log: string) =>
+  Effect.provide([SeatMemory.layer({ database, log }), SharedLogMemory.layer({ database, log })])
 
 for (const [title, check] of Object.entries({ ...prompt, ...durable })) {
-  it.live(title, () => {
-    const options = { database: new MemoryDatabase(), log: "log" }
-    return Effect.provide(check, [SeatMemory.layer(options), SharedLogMemory.layer(options)])
-  })
+  it.live(title, () => check.pipe(on(new MemoryDatabase(), "log")))
 }
+
+it.live("each log has a seat of its own", () => {
+  const database = new MemoryDatabase()
+  return keepsSeatsSeparate((log) => on(database, log))
+})
