@@ -106,12 +106,21 @@ export interface Calls {
   readonly callers: number
   /** The call of every caller, or a call for each caller. */
   readonly call: Call | ReadonlyArray<Call>
+  /** The mean of an exponentially distributed pause before each call. By default, there is no pause. */
+  readonly pauseMillis?: number | undefined
   /** Each caller checks this after each answer, and stops if it returns false. */
   readonly goesOn: () => boolean
 }
 
 /** Runs the callers, and returns when every caller has received its last answer. */
-export const run = (answers: Answers, { call, callers, goesOn }: Calls): Effect.Effect<void> => {
+export const run = (
+  answers: Answers,
+  { call, callers, goesOn, pauseMillis }: Calls
+): Effect.Effect<void> => {
+  const afterPause = (timed: Effect.Effect<void>) =>
+    pauseMillis === undefined
+      ? timed
+      : Effect.suspend(() => Effect.delay(timed, -pauseMillis * Math.log(1 - numbers.next())))
   const callerOf = (ownCall: Call) =>
     Effect.suspend(() => {
       const sentAt = performance.now()
@@ -119,7 +128,7 @@ export const run = (answers: Answers, { call, callers, goesOn }: Calls): Effect.
         onFailure: (failure) => answers.fail(failure),
         onSuccess: () => answers.add(sentAt)
       })
-    }).pipe(Effect.repeat({ while: goesOn }))
+    }).pipe(afterPause, Effect.repeat({ while: goesOn }))
   const all = Array.from({ length: callers }, (_, at) =>
     callerOf(Effect.isEffect(call) ? call : call[at]!)
   )

@@ -26,27 +26,53 @@ const titles = {
   ttl: "put with a ttl"
 }
 
-export interface Load {
-  readonly call: keyof typeof titles | "fill"
+const allTitles = {
+  ...titles,
+  fill: "fill",
+  mixed: "put or transaction with a get",
+  "txn-read": "transaction of four gets"
+}
+
+export interface Row {
+  readonly call: keyof typeof allTitles
   readonly callers: number
+  /** The mean of a random pause before each call, so that calls arrive independently. */
+  readonly pauseMillis?: number
+}
+
+export interface Load extends Row {
   readonly connections: "shared" | "own"
   readonly seconds: number
 }
+
+interface Client {
+  readonly endpoint: string
+  /** The `main.js` of another build, whose client the callers then use. */
+  readonly program?: string | undefined
+  readonly accessFile?: string
+}
+
+/** Starts the process with Sealog's callers. */
+export const startCallers = Effect.fnUntraced(function* ({
+  accessFile = "",
+  endpoint,
+  program
+}: Client) {
+  const library =
+    program === undefined
+      ? join(import.meta.dirname, "../../src/client.ts")
+      : join(dirname(program), "client.js")
+  const callers = join(import.meta.dirname, "EverydayCallers.ts")
+  const { ask, pid } = yield* AskedProcess.start<Stretch>(callers, endpoint, library, accessFile)
+  return { clientPid: pid, run: (load: Load) => Effect.orDie(ask(JSON.stringify(load))) }
+})
 
 type RunInGo = (load: Load) => Effect.Effect<Measured>
 
 /** The Go program sends the HTTP requests of every side. The gateway counts as a node. */
 const startSealog = Effect.fnUntraced(function* (program: string | undefined, runInGo: RunInGo) {
   const { endpoints, nodePids, syncs } = yield* SealogSide.startNodes("members over TLS", program)
-  const library =
-    program === undefined
-      ? join(import.meta.dirname, "../../src/client.ts")
-      : join(dirname(program), "client.js")
-  const callers = yield* AskedProcess.start<Stretch>(
-    join(import.meta.dirname, "EverydayCallers.ts"),
-    endpoints[0]!,
-    library
-  )
+  const callers = yield* startCallers({ endpoint: endpoints[0]!, program })
   const gateway = yield* NodeProcess.start(
     ["http", "--json", "--listen", "127.0.0.1:0", "--endpoint", endpoints[0]!],
     { program }
@@ -55,26 +81,35 @@ const startSealog = Effect.fnUntraced(function* (program: string | undefined, ru
   const side: Side<Load> = {
     name: program ?? "sealog",
     nodePids: [...nodePids, gateway.pid],
-    clientPid: callers.pid,
+    clientPid: callers.clientPid,
     syncs,
-    run: (load) =>
-      load.call === "http-get"
-        ? runInGo({ ...address, ...load })
-        : Effect.orDie(callers.ask(JSON.stringify(load)))
+    run: (load) => (load.call === "http-get" ? runInGo({ ...address, ...load }) : callers.run(load))
   }
   return side
 })
 
-export const run = Effect.fnUntraced(function* (
-  { beside, callers, rounds, seconds, warmSeconds }: Options,
-  say: Tell
-) {
+export const run = Effect.fnUntraced(function* (options: Options, say: Tell) {
+  const { beside, callers } = options
   const etcd = yield* EtcdCluster.start
   const runInGo: RunInGo = (load) => etcd.ask({ keyCount, valueBytes, ...load })
   const builds = yield* Effect.forEach([undefined, ...beside], (program) =>
     startSealog(program, runInGo)
   )
   const sides: ReadonlyArray<Side<Load>> = [{ ...etcd, name: "etcd", run: runInGo }, ...builds]
+  const rows = (Object.keys(titles) as Array<keyof typeof titles>).map((call) => ({
+    call,
+    callers: call === "range" || call === "contended" ? Math.ceil(callers / 8) : callers
+  }))
+  return yield* compare(sides, rows, options, say)
+})
+
+/** Fills each side, and measures the rows. The first side is written in Go, so it needs no warm-up. */
+export const compare = Effect.fnUntraced(function* (
+  sides: ReadonlyArray<Side<Load>>,
+  wanted: ReadonlyArray<Row>,
+  { rounds, seconds, warmSeconds }: Options,
+  say: Tell
+) {
   let errors = 0
   let firstFailure: string | undefined
   const count = (title: string, name: string, result: Measured) => {
@@ -89,18 +124,15 @@ export const run = Effect.fnUntraced(function* (
     )
   }
   const rows: Array<object> = []
-  for (const call of Object.keys(titles) as Array<keyof typeof titles>) {
-    const load: Load = {
-      call,
-      callers: call === "range" || call === "contended" ? Math.ceil(callers / 8) : callers,
-      connections: call === "contended" ? "own" : "shared",
-      seconds
-    }
+  for (const row of wanted) {
+    const { call, pauseMillis } = row
+    const load: Load = { ...row, connections: call === "contended" ? "own" : "shared", seconds }
     // The nodes and the gateway compile most of their code during their first row.
-    const isFirst = call === "put" || call === "http-get"
-    for (const side of builds)
+    const isFirst = row === wanted[0] || call === "http-get"
+    for (const side of sides.slice(1))
       yield* side.run({ ...load, seconds: isFirst ? warmSeconds : warmSeconds / 4 })
-    const title = `${titles[call]}, ${load.callers} callers`
+    const pauses = pauseMillis === undefined ? "" : `, each pausing ${pauseMillis} ms on average`
+    const title = `${allTitles[call]}, ${load.callers} callers${pauses}`
     const results = yield* Comparison.compareOf(sides, say)(title, load, rounds)
     for (const result of results) count(title, result.name, result)
     rows.push({ ...load, sides: results })

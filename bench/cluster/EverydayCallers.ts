@@ -1,4 +1,5 @@
-/** The program with the callers of `Everyday`. Its arguments are an endpoint and the library's path. */
+/** The program with the callers of `Everyday`. It takes an endpoint, the library and an access file. */
+import { readFileSync } from "node:fs"
 import { registerHooks } from "node:module"
 import { pathToFileURL } from "node:url"
 import * as Context from "effect/Context"
@@ -6,6 +7,7 @@ import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import { RateLimiterStore } from "effect/persistence/RateLimiter"
+import * as Redacted from "effect/Redacted"
 import * as Schema from "effect/Schema"
 import type * as Library from "../../src/client.ts"
 import { seededNumbers } from "../../test/support/SeededNumbers.ts"
@@ -13,7 +15,8 @@ import * as AskedProcess from "../AskedProcess.ts"
 import * as Callers from "./Callers.ts"
 import type { Load } from "./Everyday.ts"
 
-const [endpoint, path] = process.argv.slice(2) as [string, string]
+const [endpoint, path, accessFile] = process.argv.slice(2) as [string, string, string]
+const access = accessFile === "" ? undefined : Redacted.make(readFileSync(accessFile, "utf8"))
 // Effect is a peer dependency, so the library of another checkout must use this program's copy.
 registerHooks({
   resolve: (name, context, next) =>
@@ -40,7 +43,7 @@ type Client = Record<
 const connect = Effect.gen(function* () {
   const layer = Layer.provideMerge(
     SealogRateLimiterStore.layer(),
-    SealogClient.layer({ endpoints: [endpoint] })
+    SealogClient.layer({ endpoints: [endpoint], access })
   )
   const context = yield* Layer.build(layer)
   const store = Context.get(context, KvStore)
@@ -83,6 +86,11 @@ const connect = Effect.gen(function* () {
         onFailure: [KvOperation.get(key)]
       })
     },
+    mixed: (caller, load) => client[numbers.below(2) === 0 ? "put" : "txn-get"](caller, load),
+    "txn-read": () => {
+      const onSuccess = Array.from({ length: 4 }, () => KvOperation.get(anyKey()))
+      return store.txn({ compares: [], onSuccess, onFailure: [] })
+    },
     range: () => {
       const first = numbers.below(keyCount - 100)
       return store.range({
@@ -96,13 +104,13 @@ const connect = Effect.gen(function* () {
 
 const clients: Array<Client> = []
 const run = Effect.fnUntraced(function* (load: Load) {
-  const { callers, connections, seconds } = load
+  const { callers, connections, pauseMillis, seconds } = load
   const count = connections === "own" ? callers : 1
   while (clients.length < count) clients.push(yield* connect)
   const call = Array.from({ length: callers }, (_, at) =>
     Effect.suspend(() => clients[at % count]![load.call as keyof Client](at, load))
   )
-  return yield* Callers.runFor(seconds, { callers, call })
+  return yield* Callers.runFor(seconds, { callers, call, pauseMillis })
 })
 
 await AskedProcess.serve((line) => run(JSON.parse(line))).pipe(Effect.scoped, Effect.runPromise)

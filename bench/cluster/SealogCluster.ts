@@ -26,11 +26,15 @@ export const clientAt = (endpoint: Endpoint.Endpoint) =>
 export const storeAt = (endpoint: Endpoint.Endpoint) =>
   Effect.map(clientAt(endpoint), (client) => Context.get(client, KvStore))
 
-export const start = Effect.fnUntraced(function* (stage: Stage, program?: string) {
+export const start = Effect.fnUntraced(function* (
+  stage: Stage,
+  program?: string,
+  places?: Cluster.Options["places"]
+) {
   const directory = yield* TemporaryDirectory.make("cluster-bench")
   const kekFile = join(directory, "kek")
   yield* NodeProcess.run("kek", "generate", "--out", kekFile)
-  const cluster = yield* Cluster.start({ directory, names, kekFile, program })
+  const cluster = yield* Cluster.start({ directory, names, kekFile, places, program })
   const leaderName = yield* cluster.leader
   const leader = cluster.endpointOf(leaderName)
   // The admin client gets all endpoints, so that it survives an election.

@@ -10,10 +10,9 @@ import { counterIn, type Side } from "./Side.ts"
 
 /** Starts the nodes. The leader's endpoint comes first. */
 export const startNodes = Effect.fnUntraced(function* (
-  stage: SealogCluster.Stage,
-  program?: string
+  ...options: Parameters<typeof SealogCluster.start>
 ) {
-  const cluster = yield* SealogCluster.start(stage, program)
+  const cluster = yield* SealogCluster.start(...options)
   const clients = yield* Effect.forEach(SealogCluster.names, (nodeName) =>
     RpcClientSocket.connect(cluster.endpointOf(nodeName))
   )

@@ -83,7 +83,13 @@ func everyday(clients []*clientv3.Client, asked question) measured {
 		if call == "some-ttl" && rand.Intn(20) == 0 {
 			call = "ttl"
 		}
+		if call == "mixed" {
+			call = [2]string{"put", "txn-get"}[rand.Intn(2)]
+		}
 		switch call {
+		case "txn-read":
+			get := func() clientv3.Op { return clientv3.OpGet(keyAt(rand.Intn(asked.KeyCount))) }
+			_, err = client.Txn(ctx).Then(get(), get(), get(), get()).Commit()
 		case "fill":
 			for at := caller; at < asked.KeyCount && err == nil; at += asked.Callers {
 				_, err = client.Put(ctx, keyAt(at), value)

@@ -32,6 +32,9 @@ func round(asked question, call func(caller int) error) measured {
 		go func(at int) {
 			defer callers.Done()
 			for time.Now().Before(until) {
+				if asked.PauseMillis > 0 {
+					time.Sleep(time.Duration(rand.ExpFloat64() * asked.PauseMillis * 1e6))
+				}
 				askedAt := time.Now()
 				if err := call(at); err != nil {
 					errors[at]++

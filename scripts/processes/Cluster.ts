@@ -31,7 +31,7 @@ export interface Options {
   /** How every node is launched. `program` and a place's `wrapper` take precedence. */
   readonly launch?: NodeProcess.Launch
   /** Where each node runs. The default is loopback. */
-  readonly places?: ReadonlyMap<string, Place>
+  readonly places?: ReadonlyMap<string, Place> | undefined
 }
 
 export interface Place {
