@@ -101,7 +101,7 @@ export const all: Readonly<Record<string, PlantedFault>> = {
     edits: [
       {
         file: "layers/cleanup/ScrubLive.ts",
-        from: 'yield* showWait("catchUp", catchUpWhileAdvancing)',
+        from: "yield* catchUp.before",
         to: ""
       }
     ],
