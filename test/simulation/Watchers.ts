@@ -8,6 +8,7 @@
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Fiber from "effect/Fiber"
+import * as Logger from "effect/Logger"
 import * as Option from "effect/Option"
 import * as Result from "effect/Result"
 import * as Stream from "effect/Stream"
@@ -48,7 +49,8 @@ export const heardFrom = (
     const refusal = Option.getOrUndefined(Option.flatMap(end, Result.getFailure))
     return { sets, refusal, hasEnded: Option.exists(end, Result.isSuccess) }
   })
-  return Effect.map(world.call(name, watching), (answer) => {
+  // A simulated node has no front that catches up first, so it would warn of its own lag.
+  return Effect.map(world.call(name, Effect.provide(watching, Logger.layer([]))), (answer) => {
     if (answer === "lost" || Exit.isFailure(answer)) return undefined
     const isEndless = options.isKeyWait === true || !answer.value.hasEnded
     world.findings.expect(isEndless, "watch", () => `${name} ends a watch without a failure`)

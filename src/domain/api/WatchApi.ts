@@ -22,6 +22,8 @@ export class WatchApi extends RpcGroup.make(
     payload: {
       span: Span,
       from: Schema.optionalKey(Revision),
+      /** Refuses a `from` beyond the store's next revision. Earlier releases ignore this field. */
+      isResumed: Schema.optionalKey(Schema.Boolean),
       /** Ends the watch after one page of the history and a mark. Earlier releases ignore this field. */
       isOnePage: Schema.optionalKey(Schema.Boolean),
       /** Asks for a key wait. Earlier releases ignore this field, and turn the history on. */

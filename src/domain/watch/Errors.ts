@@ -5,14 +5,19 @@ import * as ReadableError from "../ReadableError.ts"
 
 /**
  * The changes at revision `from` have been dropped from the history on every member. `oldest` is the first
- * revision that can still be watched.
+ * revision that can still be watched. If it is below `from`, the store has gone back, as after a restore, and
+ * `oldest` is the store's next revision.
  */
 export class Compacted extends ReadableError.WithSchema<Compacted>()("Compacted", {
   from: Revision,
   oldest: Revision
 }) {
   override get message() {
-    return `cannot watch from revision ${this.from}, because the history starts at revision ${this.oldest}; read the keys again, then watch from the returned revision plus one`
+    const reason =
+      this.from > this.oldest
+        ? `the store is only at revision ${this.oldest - 1}, as after a restore or a reset`
+        : `the history starts at revision ${this.oldest}`
+    return `cannot watch from revision ${this.from}, because ${reason}; read the keys again, then watch from the returned revision plus one`
   }
 }
 

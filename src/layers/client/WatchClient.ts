@@ -3,8 +3,8 @@
  * another node without missing or repeating a change (SPEC §22).
  *
  * The client tracks the last revision that it received, including the revisions of empty change sets. On
- * another node, the watch resumes after that revision. Proof: `test/contracts/Watch.ts`,
- * `test/e2e/Watch.test.ts`.
+ * another node, the watch resumes after that revision, and fails if the store has gone back.
+ * Proof: `test/contracts/Watch.ts`, `test/layers/requests/WatchAhead.test.ts`, `test/e2e/Watch.test.ts`.
  */
 import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
@@ -14,6 +14,8 @@ import * as FailureMeaning from "../../domain/api/FailureMeaning.ts"
 import type { Revision } from "../../domain/Ids.ts"
 import * as Txn from "../../domain/kv/Txn.ts"
 import type { ChangeSet } from "../../domain/watch/Change.ts"
+import type { Compacted } from "../../domain/watch/Errors.ts"
+import * as FutureRevision from "../../domain/watch/FutureRevision.ts"
 import { Watch, type WatchFailure, type WatchOptions } from "../../services/requests/Watch.ts"
 import * as OutageRetry from "../runtime/OutageRetry.ts"
 import * as Calls from "./Calls.ts"
@@ -35,9 +37,16 @@ const messagesMax = 2
 const make = Effect.fnUntraced(function* ({ isPatient }: { readonly isPatient: boolean }) {
   const { deadlineMillis, way } = yield* ClientTransport
   const call = Calls.make(way)
+  let hasWarned = false
+  const warnOnce = (refusal: Compacted) => {
+    if (hasWarned) return Effect.void
+    hasWarned = true
+    return Effect.logWarning(FutureRevision.warningOf(refusal))
+  }
 
   /** Passes changes to `handover`, and switches nodes as needed, until the watch ends. */
-  const feed = ({ from, isKeyWait, isOnePage, span }: WatchOptions, handover: Handover) => {
+  const feed = (options: WatchOptions, handover: Handover) => {
+    const { from, isKeyWait, isOnePage, span } = options
     const selection = {
       span,
       ...(isKeyWait === true && { isKeyWait }),
@@ -46,9 +55,14 @@ const make = Effect.fnUntraced(function* ({ isPatient }: { readonly isPatient: b
     let nextRevision = from
     let hasResponse = false
     let hasBegun = false
-    const attempt = Effect.suspend(() => {
+    /** The caller's `from`, once a node has shown that it lies in the future. */
+    let futureRevision: Revision | undefined
+    const ask = Effect.suspend(() => {
       hasResponse = false
-      const query = nextRevision === undefined ? selection : { ...selection, from: nextRevision }
+      const query =
+        nextRevision === undefined
+          ? selection
+          : { ...selection, from: nextRevision, isResumed: nextRevision !== futureRevision }
       return way.ask("never", (node) =>
         Stream.runForEach(node.Watch(query), (sets) => {
           const last = sets.at(-1)
@@ -58,6 +72,13 @@ const make = Effect.fnUntraced(function* ({ isPatient }: { readonly isPatient: b
           return handover.give(sets)
         })
       )
+    })
+    // Only a refusal shows that `from` lies in the future, so the first request also claims to resume.
+    const attempt = Effect.catchTag(ask, "Compacted", (refusal) => {
+      const isResumed = hasBegun || options.isResumed === true
+      if (isResumed || !FutureRevision.isRefusal(refusal)) return Effect.fail(refusal)
+      futureRevision = from
+      return Effect.andThen(warnOnce(refusal), ask)
     })
     // This effect retries the watch until the deadline. If an attempt receives a response before it fails,
     // the retries start over with a new deadline.

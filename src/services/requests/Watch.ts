@@ -27,6 +27,11 @@ export interface WatchOptions {
    */
   readonly from?: Revision | undefined
   /**
+   * Set this if `from` follows a revision that you have read or received. If the store has since gone back,
+   * as after a restore, the watch then fails with `Compacted`. By default, it logs a warning and waits.
+   */
+  readonly isResumed?: boolean | undefined
+  /**
    * If true, the watch also emits *marks*, which show its progress. A mark is a `ChangeSet` without changes,
    * and means that all changes up to the mark's revision were delivered.
    *
@@ -49,8 +54,8 @@ export interface WatchOptions {
 }
 
 /**
- * Why a watch ended. `Compacted` means that the changes are no longer kept. The other errors have the same
- * meaning as when a write fails.
+ * Why a watch ended. `Compacted` means that the changes are no longer kept, or that the store has gone back.
+ * The other errors have the same meaning as when a write fails.
  */
 export type WatchFailure =
   | AccessDenied

@@ -6,6 +6,7 @@ import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Fiber from "effect/Fiber"
+import * as Logger from "effect/Logger"
 import type { LeaseId, Revision } from "../../../src/domain/Ids.ts"
 import type { KeyedValue } from "../../../src/domain/machine/ValueStore.ts"
 import * as LockQueue from "../../../src/layers/locks/LockQueue.ts"
@@ -63,8 +64,15 @@ const run = Effect.fnUntraced(function* (world: World, { cut, end }: Round) {
   let mayBeGone = false
   const waitFor = Effect.fnUntraced(function* (name: string, entry: KeyedValue, millis: number) {
     yield* Effect.sleep(millis)
-    const gone = Watch.use((watch) => LockQueue.gone(watch, entry, revision))
-    const answer = yield* world.call(name, gone, waitMillisMax)
+    // A simulated node has no front that catches up first, so it would take its lag for a restore.
+    const gone = Watch.use(({ changes, keep }) =>
+      LockQueue.gone(
+        { keep, changes: (wait) => changes({ ...wait, isResumed: false }) },
+        entry,
+        revision
+      )
+    )
+    const answer = yield* world.call(name, Effect.provide(gone, Logger.layer([])), waitMillisMax)
     const isWoken = answer !== "lost" && Exit.isSuccess(answer)
     findings.expect(isWoken, "lock", () => `a waiter at ${name} sleeps, although its key has gone`)
     findings.expect(mayBeGone, "lock", () => `a waiter at ${name} wakes, although its key is there`)
