@@ -7,6 +7,7 @@
 import * as Effect from "effect/Effect"
 import type { RangeRefusal } from "../../domain/kv/Errors.ts"
 import * as Limits from "../../domain/Limits.ts"
+import * as WaiterKey from "../../domain/lease/WaiterKey.ts"
 import type { KeyedValue } from "../../domain/machine/ValueStore.ts"
 import * as ReadableError from "../../domain/ReadableError.ts"
 import type { KvReadFailure, KvStore, RangeOptions } from "../../services/requests/KvStore.ts"
@@ -39,6 +40,10 @@ export const variableOf = (name: string): string => name.replaceAll(/[/.-]/g, "_
 const isFolder = ({ key, value }: KeyedValue): boolean =>
   value.length === 0 && key.at(-1) === "/".charCodeAt(0)
 
+/** A client that is limited to the prefix can lock only below it. A setting can have the same form. */
+const isWaiter = ({ key, lease }: KeyedValue): boolean =>
+  typeof lease === "string" && WaiterKey.hasForm(key)
+
 export const read = Effect.fnUntraced(function* (
   store: Pick<KvStore["Service"], "range">,
   prefix: Uint8Array
@@ -57,11 +62,12 @@ export const read = Effect.fnUntraced(function* (
     for (const { key, value } of page.entries) bytes += key.length + value.length
     return page
   })
-  const result = yield* OneRevision.read(range, { span: { _tag: "Prefix", prefix } })
+  const span = { _tag: "Prefix", prefix } as const
+  const result = yield* OneRevision.read(range, { span, withExpiry: true })
   yield* checkSize
   if (result === undefined) return yield* new PrefixNotRead({ reason: "changing" })
   return result.entries
-    .filter((entry) => !isFolder(entry))
+    .filter((entry) => !isFolder(entry) && !isWaiter(entry))
     .map(({ key, value }) => ({
       name: Buffer.from(key.subarray(prefix.length)),
       value: Buffer.from(value)

@@ -7,13 +7,17 @@ import * as Layer from "effect/Layer"
 import * as Logger from "effect/Logger"
 import * as Redacted from "effect/Redacted"
 import * as Schema from "effect/Schema"
+import type { LeaseId } from "../../../src/domain/Ids.ts"
 import * as Limits from "../../../src/domain/Limits.ts"
 import * as SealogClient from "../../../src/layers/client/SealogClient.ts"
 import * as Variables from "../../../src/layers/command/run/Variables.ts"
+import * as LocksLive from "../../../src/layers/locks/LocksLive.ts"
 import * as SealogConfigProvider from "../../../src/layers/operations/SealogConfigProvider.ts"
 import * as WholePrefix from "../../../src/layers/operations/WholePrefix.ts"
 import * as Kv from "../../../src/layers/program/Kv.ts"
+import { Elections } from "../../../src/services/locks/Elections.ts"
 import { KvStore } from "../../../src/services/requests/KvStore.ts"
+import { Leases } from "../../../src/services/requests/Leases.ts"
 import { LogLines } from "../../support/LogLines.ts"
 import { servedNode } from "../../support/ServedNode.ts"
 
@@ -45,6 +49,33 @@ it.live(
         })
         expect(yield* Config.schema(Schema.Array(Schema.String), "hosts")).toEqual(["a", "b"])
       }).pipe(Effect.provide(SealogConfigProvider.layer({ prefix })))
+    )
+)
+
+it.live(
+  "the keys of locks and elections are not settings, unlike keys that only resemble them",
+  () =>
+    Effect.gen(function* () {
+      const digest = "0123456789abcdef".repeat(2)
+      const leaseId = "31".repeat(16) as LeaseId
+      yield* Leases.use(({ grant }) => grant({ leaseId, ttlMillis: 60_000 }))
+      yield* Kv.put(`${prefix}db/host`, "leased", { lease: leaseId })
+      yield* Kv.put(`${prefix}db/${digest}`, "permanent")
+      const read = Effect.all([
+        WholePrefix.read(yield* KvStore, Buffer.from(prefix)),
+        Effect.flatMap(SealogConfigProvider.make({ prefix }), (provider) =>
+          Config.schema(Schema.Record(Schema.String, Schema.String), "db").parse(provider)
+        )
+      ])
+      const [settings, db] = yield* Elections.use(({ campaign }) =>
+        campaign(`${prefix}db`, "1", () => LocksLive.withLock(read, `${prefix}db:migrate`))
+      )
+      expect(settings.map(({ name }) => String(name))).toEqual([`db/${digest}`, "db/host"])
+      expect(db).toEqual({ [digest]: "permanent", host: "leased" })
+    }).pipe(
+      Effect.provide(
+        Layer.provideMerge(Layer.merge(LocksLive.layer(), LocksLive.elections()), client)
+      )
     )
 )
 
