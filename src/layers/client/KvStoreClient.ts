@@ -75,11 +75,14 @@ const make = Effect.gen(function* () {
               KvResult.bytesOf({ _tag: "TxnDone", ...result })
             )
           })
-        : Effect.mapError(Effect.map(writes.txn(options), OwnResults.ofTxn), ClientFailure.ofWrite)
+        : Effect.mapError(
+            Effect.map(writes.txn(options), OwnResults.ofClientTxn),
+            ClientFailure.ofWrite
+          )
     },
     txnExpiring: (options) =>
       Effect.mapError(
-        Effect.map(writes.txnExpiring(options), OwnResults.ofTxn),
+        Effect.map(writes.txnExpiring(options), OwnResults.ofClientTxn),
         ClientFailure.ofWrite
       ),
     abandonedWrites: unawaited,

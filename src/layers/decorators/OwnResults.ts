@@ -3,7 +3,9 @@
  *
  * Inside a node, small values are views of Node's buffer pool, and all watchers share one set of changes.
  * The node's own server needs no copies, so it must not see these wrappers.
- * Proof: `test/layers/node/GoodGuest.test.ts`.
+ *
+ * All bytes become a `Buffer`, even those from another member, because programs call `toString` on them.
+ * Proof: `test/layers/node/GoodGuest.test.ts`, `test/layers/decorators/OwnResults.test.ts`.
  */
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
@@ -62,10 +64,7 @@ const replica = (service: Replica["Service"]): Replica["Service"] => ({
   read: (...query) => Effect.map(service.read(...query), ofAnswer)
 })
 
-/** Keeps the class, because programs call `toString` on a `Buffer`. */
-function copyOf(bytes: Uint8Array): Uint8Array {
-  return Buffer.isBuffer(bytes) ? UnpooledBytes.copyOf(bytes) : new Uint8Array(bytes)
-}
+const { copyOf } = UnpooledBytes
 
 /** A state machine without type checking may answer with something other than bytes. */
 const ofAnswer = (answer: Uint8Array): Uint8Array =>
@@ -77,7 +76,9 @@ const rowOverheadBytesMax = Value.headerBytesMax + RowChecksum.overheadBytes
 
 /** Every read copies or decrypts its rows. So a value whose buffer holds only its row needs no copy. */
 const hasOwnRow = (value: Uint8Array): boolean =>
-  value.length > heapBytesMax && value.buffer.byteLength - value.length <= rowOverheadBytesMax
+  value.length > heapBytesMax &&
+  Buffer.isBuffer(value) &&
+  value.buffer.byteLength - value.length <= rowOverheadBytesMax
 
 const ofRow = (value: Uint8Array): Uint8Array => (hasOwnRow(value) ? value : copyOf(value))
 
@@ -91,8 +92,7 @@ const ofPage = (page: RangePage): RangePage => ({
 /** Limits the memory that a program retains by keeping one value of a page. */
 const blockBytesMax = 64 * 1_024
 
-const isPooled = (value: Uint8Array): boolean =>
-  value.length > heapBytesMax && Buffer.isBuffer(value) && !hasOwnRow(value)
+const isPooled = (value: Uint8Array): boolean => value.length > heapBytesMax && !hasOwnRow(value)
 
 /** Packs the copies of a page's values into blocks, because a buffer for each would halve the rate. */
 function ofEntries(entries: RangePage["entries"]): RangePage["entries"] {
@@ -126,23 +126,32 @@ const ofLost = ({ after, before, key }: LostKeys): LostKeys => ({
 })
 
 /** Always copies, because a session keeps the result for a retry, and a frame holds several results. */
-export const ofTxn = (done: TxnDone): TxnDone => ({
-  ...done,
-  results: done.results.map(ofKeyResult)
-})
+const ofTxnWith =
+  (copy: (bytes: Uint8Array) => Uint8Array) =>
+  (done: TxnDone): TxnDone => ({
+    ...done,
+    results: done.results.map((result) =>
+      result._tag === "Found"
+        ? { ...result, found: { ...result.found, value: copy(result.found.value) } }
+        : result
+    )
+  })
+
+const ofTxn = ofTxnWith(copyOf)
+
+/** A client keeps the class of the bytes, because programs depend on it. */
+export const ofClientTxn: (done: TxnDone) => TxnDone = ofTxnWith((bytes) =>
+  Buffer.isBuffer(bytes) ? copyOf(bytes) : new Uint8Array(bytes)
+)
 
 /** Without the caller's session, no other call can receive this result. A large one has its own buffer. */
 function ofUnkeptTxn(done: TxnDone): TxnDone {
   const size = KvResult.bytesOf({ _tag: "TxnDone", ...done })
   const isOwn = (result: KvResult.KeyResult): boolean =>
-    result._tag !== "Found" || result.found.value.buffer.byteLength === size
+    result._tag !== "Found" ||
+    (Buffer.isBuffer(result.found.value) && result.found.value.buffer.byteLength === size)
   return done.results.every(isOwn) ? done : ofTxn(done)
 }
-
-const ofKeyResult = (result: KvResult.KeyResult): KvResult.KeyResult =>
-  result._tag === "Found"
-    ? { ...result, found: { ...result.found, value: copyOf(result.found.value) } }
-    : result
 
 const ofChangeSet = ({ changes, revision }: ChangeSet): ChangeSet => ({
   revision,
