@@ -4,6 +4,7 @@
  * Proof: `test/layers/client/SealogClient.test.ts`, `test/layers/in-process/Open.test.ts`.
  */
 import * as Layer from "effect/Layer"
+import * as CallerGuard from "../decorators/CallerGuard.ts"
 import * as ServiceSpans from "../decorators/ServiceSpans.ts"
 import * as AdministrationClient from "./AdministrationClient.ts"
 import * as ClusterOperationsClient from "./ClusterOperationsClient.ts"
@@ -19,4 +20,4 @@ export const layer = Layer.provideMerge(
     LeasesClient.layer,
     Layer.provideMerge(AdministrationClient.layer, ClusterOperationsClient.layer)
   )
-)
+).pipe(CallerGuard.ofLayer)

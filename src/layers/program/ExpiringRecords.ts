@@ -32,6 +32,7 @@ import * as Backoff from "../../domain/Backoff.ts"
 import type { Operation } from "../../domain/kv/Txn.ts"
 import * as ReadableError from "../../domain/ReadableError.ts"
 import { KvStore } from "../../services/requests/KvStore.ts"
+import * as CallerGuard from "../decorators/CallerGuard.ts"
 import * as RunningClock from "../runtime/RunningClock.ts"
 import * as KeyText from "./KeyText.ts"
 import * as KvSwap from "./KvSwap.ts"
@@ -226,7 +227,7 @@ const makeBatches = Effect.fnUntraced(function* <S>(
       return Effect.sync(() => {
         call.isAbandoned = true
       })
-    })
+    }).pipe(CallerGuard.ofEffect)
 })
 
 const makeCommit = <S extends Expiring>(

@@ -15,6 +15,7 @@ import type { StoredValue } from "../../domain/machine/ValueStore.ts"
 import * as ReadableError from "../../domain/ReadableError.ts"
 import { UpgradeUnfinished } from "../../domain/watch/Errors.ts"
 import type { KvStore } from "../../services/requests/KvStore.ts"
+import * as CallerGuard from "../decorators/CallerGuard.ts"
 import * as ExpiringWrites from "../decorators/ExpiringWrites.ts"
 import { isAbsent } from "../decorators/OptionArguments.ts"
 import * as WarnOnce from "../decorators/WarnOnce.ts"
@@ -105,7 +106,7 @@ const inTurn = <A, E, R>(
         turns.callerCount -= 1
         if (turns.callerCount === 0) turnsByKey.delete(name)
       })
-  )
+  ).pipe(CallerGuard.ofEffect)
 }
 
 /**

@@ -13,6 +13,7 @@ import * as Stream from "effect/Stream"
 import type { Revision } from "../../domain/Ids.ts"
 import type { ChangeSet } from "../../domain/watch/Change.ts"
 import { Watch, type WatchFailure, type WatchOptions } from "../../services/requests/Watch.ts"
+import * as CallerGuard from "../decorators/CallerGuard.ts"
 
 /** A watch that is already established, as {@link subscribe} returns it. */
 export interface Subscription {
@@ -36,7 +37,8 @@ export const subscribe = Effect.fnUntraced(function* (
   yield* Effect.addFinalizer(() => Deferred.fail(closed, Cause.Done()))
   const [mark] = yield* Pull.catchDone(pull, () => markMissing)
   if (mark.changes.length > 0) return yield* markMissing
-  const sets = Stream.fromPull(Effect.succeed(Effect.raceFirst(Deferred.await(closed), pull)))
+  const next = CallerGuard.ofEffect(Effect.raceFirst(Deferred.await(closed), pull))
+  const sets = Stream.fromPull(Effect.succeed(next))
   return {
     firstRevision: (mark.revision + 1) as Revision,
     changes: Stream.filter(sets, ({ changes }) => options.marks === true || changes.length > 0)

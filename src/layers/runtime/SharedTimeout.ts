@@ -44,8 +44,7 @@ export const make = Effect.fnUntraced(function* (
           if (Math.round(deadline - wokenAt) > 0)
             return expireAfter(deadline - RunningClock.nowMillisUnsafe(clock))
           deadlines.delete(call)
-          // The caller resumes at once. If its callback throws, that must not end the timer.
-          runFork(Fiber.interrupt(call))
+          call.interruptUnsafe()
         }
         timers.delete(clock)
         return Effect.void

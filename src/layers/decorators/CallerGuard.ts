@@ -1,0 +1,94 @@
+/**
+ * Keeps an exception in a program's callback from harming other calls, and logs it as an error.
+ *
+ * A caller resumes on the stack of the code that answers it: the engine, a socket's reader, or another call.
+ * Effect runs the `onExit` of `runCallback`, and every observer of a fiber, on that stack too. Many of these
+ * places are inside Effect, so the guard sits on the caller's fiber instead, for the rest of its life.
+ * Proof: `test/layers/decorators/CallerGuard.test.ts`.
+ */
+import * as Cause from "effect/Cause"
+import * as Channel from "effect/Channel"
+import * as Context from "effect/Context"
+import * as Effect from "effect/Effect"
+import type * as Fiber from "effect/Fiber"
+import * as Layer from "effect/Layer"
+import * as Stream from "effect/Stream"
+import { ClusterAdmin } from "../../services/administration/ClusterAdmin.ts"
+import { Leadership } from "../../services/administration/Leadership.ts"
+import { ClusterOperations } from "../../services/client/ClusterOperations.ts"
+import { Cutover } from "../../services/cutover/Cutover.ts"
+import { EncryptionAdmin } from "../../services/encryption/EncryptionAdmin.ts"
+import { KvStore } from "../../services/requests/KvStore.ts"
+import { Leases } from "../../services/requests/Leases.ts"
+import { Replica } from "../../services/requests/Replica.ts"
+import { Watch } from "../../services/requests/Watch.ts"
+
+/** Effect resumes a fiber through `evaluate`, which its types omit. It throws what an observer throws. */
+interface Resumable extends Fiber.Fiber<unknown, unknown> {
+  evaluate: (this: Resumable, next: unknown) => void
+}
+
+function evaluateOrLog(this: Resumable, next: unknown): void {
+  try {
+    const { evaluate }: Resumable = Object.getPrototypeOf(this)
+    evaluate.call(this, next)
+  } catch (error) {
+    const message =
+      "a callback of the program has thrown an exception; other calls are not affected"
+    Effect.runForkWith(this.context)(Effect.logError(message, Cause.die(error)))
+  }
+}
+
+/** Guards the fiber that runs `call`. That includes each fiber that it resumes when it ends. */
+export const ofEffect = <A, E, R>(call: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> =>
+  Effect.withFiber((fiber) => {
+    const caller = fiber as unknown as Resumable
+    caller.evaluate = evaluateOrLog
+    return call
+  })
+
+/** Guards each fiber that pulls from `stream`. */
+export const ofStream = <A, E, R>(stream: Stream.Stream<A, E, R>): Stream.Stream<A, E, R> =>
+  Stream.fromChannel(
+    Channel.transformPull(Stream.toChannel(stream), (pull) => Effect.succeed(ofEffect(pull)))
+  )
+
+function ofResult(result: unknown): unknown {
+  if (Effect.isEffect(result)) return ofEffect(result)
+  return Stream.isStream(result) ? ofStream(result) : result
+}
+
+/** Guards every effect and stream that a service holds or returns. */
+export const ofService = <Service extends object>(service: Service): Service =>
+  Object.fromEntries(
+    Object.entries(service).map(([name, member]) => [
+      name,
+      typeof member === "function"
+        ? (...args: ReadonlyArray<unknown>) => ofResult(member.apply(service, args))
+        : ofResult(member)
+    ])
+  ) as Service
+
+/** The services of a node or a client that a program can wait for. */
+const keys: ReadonlyArray<Context.Key<unknown, object>> = [
+  ClusterAdmin,
+  ClusterOperations,
+  Cutover,
+  EncryptionAdmin,
+  KvStore,
+  Leadership,
+  Leases,
+  Replica,
+  Watch
+]
+
+/** Guards the services of an assembled node or client. */
+export const ofLayer = <A, E, R>(layer: Layer.Layer<A, E, R>): Layer.Layer<A, E, R> =>
+  Layer.flatMap(layer, (services) =>
+    Layer.succeedContext(
+      keys.reduce((context, key) => {
+        const service = Context.getOrUndefined(context, key)
+        return service === undefined ? context : Context.add(context, key, ofService(service))
+      }, services)
+    )
+  )
