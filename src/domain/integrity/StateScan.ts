@@ -1,6 +1,6 @@
 /**
  * Verifies every row of one member's state, page by page (SPEC §26). Each page may come from a newer commit,
- * so a scan never keeps a view of the file open. Proof: `test/layers/integrity/Check.test.ts`.
+ * so a scan keeps a view open only to pass a writer. Proof: `test/layers/integrity/Check.test.ts`.
  */
 import * as Result from "effect/Result"
 import * as ReplicatedState from "../apply/ReplicatedState.ts"

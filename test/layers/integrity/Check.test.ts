@@ -174,6 +174,16 @@ describe("the integrity check of a cluster", () => {
       })
   )
 
+  it.effect("compares every row, even if the member that leads the comparison has lost them", () =>
+    Effect.gen(function* () {
+      const { alter, check, followers, leader } = yield* filled(false)
+      for (let n = 0; n < keyCount; n++) alter(leader, `k${n}`, () => undefined)
+      alter(followers[0], "k99", flipLast)
+      const { byName, comparedCount } = yield* check()
+      expect([byName[followers[0]], comparedCount]).toEqual(["differs, differs kv/k99", keyCount])
+    })
+  )
+
   it.effect("stops no member if each differs from the majority in a different row", () =>
     Effect.gen(function* () {
       const { alter, check, halted, markOf } = yield* filled(false)
