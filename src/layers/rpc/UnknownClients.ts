@@ -20,8 +20,13 @@ export type Gate = <A, E, R>(
   sendElsewhere: () => Effect.Effect<A, E, R>
 ) => Effect.Effect<A, E, R>
 
-export const make: Effect.Effect<Gate, never, AccessAdmin> = Effect.gen(function* () {
-  const { confirmed, current } = yield* AccessAdmin
+interface Grants extends Pick<AccessAdmin["Service"], "current"> {
+  readonly confirmed: Effect.Effect<void, unknown>
+}
+
+export const make: Effect.Effect<Gate, never, AccessAdmin> = AccessAdmin.useSync(gateOf)
+
+export function gateOf({ confirmed, current }: Grants): Gate {
   const isUnknown = (caller: Caller): boolean =>
     caller._tag === "Client" && grantOf(current(), caller.pin) === undefined
   return (caller, authorize, sendElsewhere) =>
@@ -30,4 +35,4 @@ export const make: Effect.Effect<Gate, never, AccessAdmin> = Effect.gen(function
           isConfirmed || !isUnknown(caller) ? authorize() : sendElsewhere()
         )
       : authorize()
-})
+}

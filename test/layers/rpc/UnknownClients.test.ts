@@ -10,6 +10,7 @@ import * as Stream from "effect/Stream"
 import { KvSpan, KvStore, SealogClient, Watch } from "../../../src/client.ts"
 import type { Pin, Revision } from "../../../src/domain/Ids.ts"
 import { mebibyte } from "../../../src/domain/Limits.ts"
+import type * as NodeKey from "../../../src/domain/peer/NodeKey.ts"
 import * as Metrics from "../../../src/layers/command/serve/Metrics.ts"
 import * as Handlers from "../../../src/layers/rpc/Handlers.ts"
 import * as NodeTls from "../../../src/layers/socket/NodeTls.ts"
@@ -127,32 +128,50 @@ describe("a client whose first node may be behind", () => {
     })
   )
 
+  /** Starts a metrics port, and returns an effect that gets the status of one request. */
+  const scraperOf = Effect.fnUntraced(function* (services, key: NodeKey.NodeKey) {
+    const metricsListen = { host: "127.0.0.1", port: 0 }
+    const { metrics, opened } = yield* Metrics.make({ metricsListen, metricsNeedAccess: true })
+    yield* Effect.provideContext(opened, services)
+    const { address } = (yield* metrics)!
+    const options = {
+      ...address,
+      ...NodeTls.keysOf(key, ["http/1.1"]),
+      path: "/metrics",
+      agent: false as const,
+      rejectUnauthorized: false
+    }
+    return Effect.callback<number | undefined>((resume) => {
+      get(options, (answer) => resume(Effect.succeed(answer.resume().statusCode))).on(
+        "error",
+        (error) => resume(Effect.die(error))
+      )
+    })
+  })
+
   it.live("gets status 503 for the metrics", () =>
     Effect.gen(function* () {
       const { admin, behindServices, credentials, node } = yield* behindNode
-      const statusAt = Effect.fnUntraced(function* (services: typeof node) {
-        const metricsListen = { host: "127.0.0.1", port: 0 }
-        const { metrics, opened } = yield* Metrics.make({ metricsListen, metricsNeedAccess: true })
-        yield* Effect.provideContext(opened, services)
-        const { address } = (yield* metrics)!
-        const options = {
-          ...address,
-          ...NodeTls.keysOf(credentials.key, ["http/1.1"]),
-          path: "/metrics",
-          agent: false as const,
-          rejectUnauthorized: false
-        }
-        return yield* Effect.callback<number | undefined>((resume) => {
-          get(options, (answer) => resume(Effect.succeed(answer.resume().statusCode))).on(
-            "error",
-            (error) => resume(Effect.die(error))
-          )
-        })
-      })
+      const statusAt = (services) => Effect.flatten(scraperOf(services, credentials.key))
       expect(yield* statusAt(node)).toBe(200)
       yield* admin.remove("app")
       expect(yield* statusAt(behindServices)).toBe(503)
       expect(yield* statusAt(node)).toBe(403)
+    })
+  )
+
+  it.live("gets status 503 at once if many requests for the metrics wait for the leader", () =>
+    Effect.gen(function* () {
+      const { admin, credentials, node } = yield* behindNode
+      let [access, waitCount] = [new Map(), 0]
+      const confirmed = Effect.callback<void>(() => void waitCount++)
+      const waiting = { ...admin, confirmed, current: () => access }
+      const status = yield* scraperOf(Context.add(node, AccessAdmin, waiting), credentials.key)
+      const first = Effect.raceAll(Array.from({ length: 12 }, () => status))
+      expect(yield* Effect.timeout(first, 10_000)).toBe(503)
+      expect(waitCount).toBe(8)
+      access = admin.current()
+      expect(yield* status).toBe(200)
     })
   )
 })

@@ -9,6 +9,7 @@ import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Option from "effect/Option"
 import * as Scope from "effect/Scope"
+import * as Semaphore from "effect/Semaphore"
 import * as AccessPolicy from "../../../domain/access/AccessPolicy.ts"
 import * as Operations from "../../../domain/api/Operations.ts"
 import type * as Endpoint from "../../../domain/Endpoint.ts"
@@ -35,6 +36,9 @@ type Verdict = Effect.Effect<MetricsServer.Refusal | undefined>
 
 const mayBeBehind: Verdict = Effect.succeed("mayBeBehind")
 
+/** How many requests of unknown clients may wait for the leader, in the queue of all reads. */
+const waitsMax = 8
+
 /**
  * Returns a function that checks whether a client may read the metrics. Run this effect only after the node
  * has started.
@@ -42,8 +46,12 @@ const mayBeBehind: Verdict = Effect.succeed("mayBeBehind")
 const makeAccessCheck = Effect.gen(function* () {
   const applied = yield* AppliedState
   const reportDenial = yield* DeniedRequests.make
-  const { saw } = yield* AccessAdmin
-  const gate = yield* UnknownClients.make
+  const { confirmed, current, saw } = yield* AccessAdmin
+  const waits = yield* Semaphore.make(waitsMax)
+  const gate = UnknownClients.gateOf({
+    current,
+    confirmed: Effect.flatMap(waits.withPermitsIfAvailable(1)(confirmed), Effect.fromOption)
+  })
   const refusalOf = (pin: Pin | undefined, hostName: string): AccessDenied | undefined => {
     const { access } = applied.members
     const caller: AccessPolicy.Caller | undefined = pin && { _tag: "Client", pin }
