@@ -27,10 +27,10 @@ export const mayBeBehindMessage = (node: string): string =>
 
 /**
  * A node that may be behind interrupts a request with this fiber id, if it cannot answer `NotLeader`. No
- * fiber has the id. A caller of an earlier release ignores it, and turns to another node after any
- * interruption.
+ * fiber has the id, and Effect itself interrupts with -1. A caller of an earlier release ignores the id, and
+ * turns to another node after any interruption.
  */
-export const mayBeBehindFiberId = -1
+export const mayBeBehindFiberId = -503_503
 
 /** The connection failed, or the node does not respond. The client has not sent any write. */
 export class EndpointUnreachable extends ReadableError.WithSchema<EndpointUnreachable>()(

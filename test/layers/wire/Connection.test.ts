@@ -6,6 +6,8 @@ import { once } from "node:events"
 import { type AddressInfo, connect, createServer } from "node:net"
 import { assert, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
+import * as Fiber from "effect/Fiber"
+import * as FiberSet from "effect/FiberSet"
 import * as DuplexSocket from "../../../src/layers/socket/DuplexSocket.ts"
 import * as Connection from "../../../src/layers/wire/Connection.ts"
 
@@ -35,5 +37,15 @@ it.live("a server does not wait for bytes from a socket that has already closed"
     const { reader } = yield* DuplexSocket.make(closedSocket)
     const failure = yield* Effect.flip(Effect.flatMap(reader, ({ pull }) => pull))
     assert.strictEqual(failure.reason._tag, "SocketCloseError")
+  })
+)
+
+it.effect("a request that Effect itself interrupts has an unknown outcome", () =>
+  Effect.gen(function* () {
+    const handlers = yield* FiberSet.make()
+    const handler = yield* FiberSet.run(handlers, Effect.never)
+    yield* FiberSet.clear(handlers)
+    const failure = yield* Effect.flip(Connection.answered("a node", Fiber.join(handler)))
+    assert.strictEqual(failure._tag, "ConnectionLost")
   })
 )
