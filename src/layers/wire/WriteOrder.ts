@@ -4,7 +4,8 @@
  * A transaction with gets can wait at such a node for memory. Other such transactions queue behind it, but
  * small writes overtake it. So the two kinds travel apart, and a small write waits for the transactions that
  * use its keys.
- * Proof: `test/layers/client/LargeResults.test.ts`, `test/layers/front/FramesForwarded.test.ts`.
+ * Proof: `test/layers/client/LargeResults.test.ts`, `test/layers/front/FramesForwarded.test.ts`,
+ * `test/layers/wire/FramedCalls.test.ts`.
  */
 import * as Effect from "effect/Effect"
 import * as KvFrame from "../../domain/api/KvFrame.ts"
@@ -46,6 +47,7 @@ export class WriteOrder {
   /** Maps each waiting run, in order of arrival, to the function that starts it. */
   private readonly waiting = new Map<Run, () => void>()
   private readonly sent = new Map<Run, SentRun>()
+  private isStarting = false
 
   constructor(overtakers: () => Overtakers) {
     this.overtakers = overtakers
@@ -69,14 +71,18 @@ export class WriteOrder {
     return Effect.ensuring(Effect.andThen(turn, send), leave)
   }
 
+  /** On a lost connection, a run ends inside `start`. A nested call for each run would overflow the stack. */
   private startWaiting(): void {
+    if (this.isStarting) return
+    this.isStarting = true
     for (const [run, start] of this.waiting) {
-      if (this.couldOvertake(run)) return
+      if (this.couldOvertake(run)) break
       this.waiting.delete(run)
       const overtakers = isSmall(run) ? "none" : this.overtakers()
       if (overtakers !== "none") this.sent.set(run, { keys: new Set(keysOf(run)), overtakers })
       start()
     }
+    this.isStarting = false
   }
 
   private couldOvertake(run: Run): boolean {

@@ -1,6 +1,8 @@
 /** Earlier releases do not support frames, so their nodes get calls one by one. No call is sent both ways. */
 import { describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
+import * as Fiber from "effect/Fiber"
+import * as Latch from "effect/Latch"
 import type * as KvFrame from "../../../src/domain/api/KvFrame.ts"
 import { NotLeader, SpaceLow } from "../../../src/domain/engine/Errors.ts"
 import type { Revision } from "../../../src/domain/Ids.ts"
@@ -9,6 +11,7 @@ import * as KvResult from "../../../src/domain/kv/Result.ts"
 import * as RpcEndpoints from "../../../src/layers/client/Endpoints.ts"
 import type { Rpc } from "../../../src/layers/wire/Connection.ts"
 import * as FramedCalls from "../../../src/layers/wire/FramedCalls.ts"
+import { start } from "../../support/Fibers.ts"
 import { serve } from "../../support/StubNode.ts"
 
 const bytes = (text: string) => Buffer.from(text)
@@ -73,6 +76,24 @@ describe("calls that a client combines into one request", () => {
           expect(requests).toEqual(["KvWriteAll"])
         }
       })
+  )
+
+  it.effect("all end if thousands wait behind a transaction when the connection is lost", () =>
+    Effect.gen(function* () {
+      const isLost = yield* Latch.make()
+      const lost = { _tag: "RpcClientError" }
+      const fail = () => Effect.andThen(isLost.await, Effect.fail(lost))
+      const node = { KvWriteAll: fail, KvTxn: fail } as unknown as Rpc
+      const txn = writeOf({
+        ...{ _tag: "Txn", compares: [], onFailure: [{ _tag: "Get", key: bytes("a") }] },
+        onSuccess: [{ _tag: "Delete", key: bytes("a") }]
+      })
+      const fibers = yield* Effect.forEach([txn, ...Array(5_000).fill(writes[0])], (write) =>
+        start(Effect.flip(FramedCalls.writeAll(node, [write])))
+      )
+      yield* isLost.open
+      expect(new Set(yield* Fiber.joinAll(fibers))).toEqual(new Set([lost]))
+    })
   )
 
   it.live(
