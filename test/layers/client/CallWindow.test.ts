@@ -75,7 +75,7 @@ const connect = Effect.fnUntraced(function* ({ keepsOrder = true } = {}) {
     yield* Fiber.joinAll(started)
     expect(sentCount()).toBe(started.length)
   })
-  return { answerAll, begin, frameSizes, isReachable, sentCount }
+  return { answerAll, begin, frameSizes, isReachable, sentCount, started }
 })
 
 describe("a client whose earlier calls are unanswered", () => {
@@ -123,6 +123,15 @@ describe("a client whose earlier calls are unanswered", () => {
       yield* begin("put", 3, 5_000)
       yield* begin("put", 30, 100)
       expect(sentCount()).toBe(3 + 10)
+      yield* answerAll
+    })
+  )
+
+  it.effect("never sends a write that was abandoned behind a transaction on its key", () =>
+    Effect.gen(function* () {
+      const { answerAll, begin, started } = yield* connect({ keepsOrder: false })
+      yield* begin("mixed on one key", 4)
+      yield* Fiber.interruptAll(started.splice(1, 2))
       yield* answerAll
     })
   )
