@@ -29,6 +29,8 @@ export interface Options {
   readonly dryRun: boolean
   readonly otherCluster: boolean
   readonly authentication: SnapshotReading.Authentication
+  /** Receives the differences of a page whose writes are interrupted, because the stream has then ended. */
+  readonly reportLast?: Report
 }
 
 /** A progress event of `restoreKeys`. The step `check` runs only for a regular file, and not in a dry run. */
@@ -78,7 +80,13 @@ export const make = (
   Procedure.make((report: Report) => SnapshotReading.withOneKekLoad(restore(options, report)))
 
 const restore = Effect.fnUntraced(function* (options: Options, report: Report) {
-  const { authentication, dryRun, otherCluster, overwrite } = options
+  const {
+    authentication,
+    dryRun,
+    otherCluster,
+    overwrite,
+    reportLast = () => Effect.void
+  } = options
   const span = yield* spanOf(options, report)
   const store = yield* KvStore
   // This read is linearizable, and precedes the slow work: loading the KEK, and checking the file.
@@ -91,13 +99,13 @@ const restore = Effect.fnUntraced(function* (options: Options, report: Report) {
       ? Effect.void
       : new SnapshotOfOtherCluster({ savedBy: head.clusterId, clusterId: identity?.clusterId })
   const counts = { ...KeyDifference.none }
-  const add = (findings: ReadonlyArray<KeyDifference.KeyDifference>) => {
+  const addTo = (send: Report) => (findings: ReadonlyArray<KeyDifference.KeyDifference>) => {
     for (const { state } of findings) counts[state] += 1
     const differences = findings
       .filter(({ state }) => state !== "same")
       // The key is a view of a buffer that also holds values.
       .map((finding) => ({ ...finding, key: new Uint8Array(finding.key) }))
-    return differences.length === 0 ? Effect.void : report({ _tag: "Differences", differences })
+    return differences.length === 0 ? Effect.void : send({ _tag: "Differences", differences })
   }
   let [isOpened, needsWarning] = [false, identity?.isEncrypted === false]
   const take = Effect.fnUntraced(function* (page: SnapshotKeys.Page) {
@@ -107,7 +115,13 @@ const restore = Effect.fnUntraced(function* (options: Options, report: Report) {
       needsWarning = false
       yield* report({ _tag: "Warning", message: plaintextWarning })
     }
-    yield* KvRestorePage.restore(page, { store, overwritesThrough, dryRun, report: add })
+    yield* KvRestorePage.restore(page, {
+      store,
+      overwritesThrough,
+      dryRun,
+      report: addTo(report),
+      onInterrupt: addTo(reportLast)
+    })
   })
   const reading = { span, authentication, limits: KvRestorePage.limits, accept }
   yield* Effect.mapError(readChecked(options, reading, take, report), (cause) =>

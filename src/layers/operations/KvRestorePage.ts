@@ -27,6 +27,8 @@ export interface Options {
   readonly dryRun: boolean
   /** Receives each key once, in order, after the key's write has ended. Includes the keys that are `same`. */
   readonly report: (findings: ReadonlyArray<Finding>) => Effect.Effect<void>
+  /** Replaces `report` if the writes are interrupted. The keys of unanswered writes are then `unknown`. */
+  readonly onInterrupt: Options["report"]
 }
 
 /** A key to write, with the revision that the store's key must still have. */
@@ -72,7 +74,7 @@ const nameOf = (key: Uint8Array): string => Buffer.from(key).toString("latin1")
 const restoreRows = Effect.fnUntraced(function* (
   rows: ReadonlyArray<SnapshotKeys.Row>,
   entries: ReadonlyArray<KeyedValue>,
-  { dryRun, overwritesThrough, report, store }: Options
+  { dryRun, onInterrupt, overwritesThrough, report, store }: Options
 ) {
   const nowMillis = yield* Clock.currentTimeMillis
   const unmatched = new Map(entries.map((entry) => [nameOf(entry.key), entry]))
@@ -92,13 +94,14 @@ const restoreRows = Effect.fnUntraced(function* (
   }
   for (const { key, revision } of unmatched.values())
     findings.push({ state: "added", key, revision })
+  const sorted = () => findings.sort((a, b) => Buffer.compare(a.key, b.key))
   // A failure interrupts no other transaction, so that `findings` names every key that may have been written.
   const outcomes = yield* Effect.forEach(
     transactionsOf(writes),
     (transaction) => Effect.result(write(store, transaction, findings)),
     { concurrency: "unbounded" }
-  )
-  yield* report(findings.sort((a, b) => Buffer.compare(a.key, b.key)))
+  ).pipe(Effect.onInterrupt(() => onInterrupt(sorted())))
+  yield* report(sorted())
   const failures = outcomes.filter(Result.isFailure).map(({ failure }) => failure)
   // The caller must not read "not applied" while the outcome of another write is unknown.
   if (failures.length > 0) return yield* failures.find(Failure.isOpen) ?? failures[0]!
@@ -133,8 +136,9 @@ const write = Effect.fnUntraced(function* (
     for (const { revision, saved } of writes)
       findings.push({ state: "unknown", key: saved.key, revision })
   })
-  const result = yield* Effect.tapError(putAll(store, writes), (failure) =>
-    Failure.isOpen(failure) ? noteUnknown : Effect.void
+  const result = yield* putAll(store, writes).pipe(
+    Effect.tapError((failure) => (Failure.isOpen(failure) ? noteUnknown : Effect.void)),
+    Effect.onInterrupt(() => noteUnknown)
   )
   if (result.succeeded) {
     for (const { revision, saved } of writes) {

@@ -2,13 +2,16 @@
 import { writeFileSync } from "node:fs"
 import { join } from "node:path"
 import { expect, it } from "@effect/vitest"
+import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
-import { run } from "../../support/CommandInProcess.ts"
+import * as Latch from "effect/Latch"
+import { KvStore } from "../../../src/services/requests/KvStore.ts"
+import { run, start } from "../../support/CommandInProcess.ts"
 import { flip } from "../../support/FlippedRows.ts"
 import { kekValue } from "../../support/MemoryNode.ts"
 import { enableStorage, get, put } from "../../support/NodeCalls.ts"
 import { assertRefused, temporaryDirectory } from "../../support/ProcessSealog.ts"
-import { servedNode } from "../../support/ServedNode.ts"
+import { servedNode, serving } from "../../support/ServedNode.ts"
 import { uncheckedBackup } from "../../support/UncheckedBackup.ts"
 
 /** An encrypted node with the keys `a`, `ab` and `b` at the revisions 1 to 3. */
@@ -24,6 +27,8 @@ const setUp = Effect.gen(function* () {
   return {
     ask,
     file,
+    kekFile,
+    node,
     onNode,
     read: (...more: ReadonlyArray<string>) =>
       run(["snapshot", "read", file, "--kek-file", kekFile, ...more]),
@@ -110,5 +115,29 @@ it.live("both commands check the origin, and name and skip a selected row that i
       stdout: expect.stringMatching(/^damaged\t4\tab\nrestored\t6\tb\n.*origin .* is not verified/)
     })
     expect([(yield* restore(allow, "b")).code, yield* onNode(get("ab"))]).toEqual([0, "new"])
+  })
+)
+
+it.live("an interrupted `kv restore` names the keys that it may have written", () =>
+  Effect.gen(function* () {
+    const { ask, file, kekFile, node, onNode, save } = yield* setUp
+    yield* save
+    yield* onNode(put("a", "newer"))
+    yield* ask("kv", "delete", "b")
+    const store = Context.get(node, KvStore)
+    const isWritten = yield* Latch.make()
+    const withhold = Effect.andThen(isWritten.open, Effect.never)
+    const together: typeof store.together = {
+      ...store.together!,
+      writeAll: (writes) => Effect.andThen(store.together!.writeAll(writes), withhold)
+    }
+    const { address } = yield* serving(Context.add(node, KvStore, { ...store, together }))
+    const flags = ["--all", "--overwrite", "--kek-file", kekFile, "--endpoint", address]
+    const running = yield* start(["kv", "restore", file, ...flags])
+    yield* Effect.andThen(isWritten.await, running.interrupt)
+    expect(yield* running.end).toMatchObject({
+      code: 130,
+      stdout: "unknown\t4\ta\nunknown\t-\tb\n"
+    })
   })
 )

@@ -68,7 +68,14 @@ export const command = Command.make(
     const store = yield* Client.service(options, KvStore)
     yield* GcTuning.keepYoungSmall
     const printer = yield* makePrinter
-    const counts = yield* make({ ...options, input, keys, authentication: options }).pipe(
+    const reportLast = printer.show
+    const counts = yield* make({
+      ...options,
+      input,
+      keys,
+      authentication: options,
+      reportLast
+    }).pipe(
       Stream.tap(printer.show),
       Progress.followReading,
       Effect.onInterrupt(() => (options.dryRun ? Effect.void : printer.showInterruption)),
