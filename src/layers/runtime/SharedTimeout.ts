@@ -44,7 +44,8 @@ export const make = Effect.fnUntraced(function* (
           if (Math.round(deadline - wokenAt) > 0)
             return expireAfter(deadline - RunningClock.nowMillisUnsafe(clock))
           deadlines.delete(call)
-          call.interruptUnsafe()
+          // The caller resumes at once. If its callback throws, that must not end the timer.
+          runFork(Fiber.interrupt(call))
         }
         timers.delete(clock)
         return Effect.void

@@ -5,7 +5,6 @@ import * as Exit from "effect/Exit"
 import * as Fiber from "effect/Fiber"
 import * as Scope from "effect/Scope"
 import * as TestClock from "effect/testing/TestClock"
-import * as CallerGuard from "../../../src/layers/decorators/CallerGuard.ts"
 import * as SharedTimeout from "../../../src/layers/runtime/SharedTimeout.ts"
 import { start } from "../../support/Fibers.ts"
 
@@ -112,7 +111,7 @@ describe("a shared time-out", () => {
     Effect.gen(function* () {
       const { timeoutOrElse } = yield* counted
       const call = timeoutOrElse(Effect.never, late)
-      const [first, second] = [Effect.runFork(CallerGuard.ofEffect(call)), yield* start(call)]
+      const [first, second] = [Effect.runFork(call), yield* start(call)]
       first.addObserver(() => {
         throw new Error("the program's own bug")
       })
