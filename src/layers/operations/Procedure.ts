@@ -11,6 +11,7 @@ import * as Effect from "effect/Effect"
 import * as Queue from "effect/Queue"
 import * as Stream from "effect/Stream"
 import { invariant } from "../../domain/Invariant.ts"
+import * as CallerGuard from "../decorators/CallerGuard.ts"
 
 /** The named step is about to begin. */
 export type Step<Name extends string> = {
@@ -91,4 +92,4 @@ export const run = <Event extends Tagged, E, R, E2 = never, R2 = never>(
       "runProcedure needs the whole procedure, but the stream ended before its result; to run only a part of a procedure, use Stream.runDrain"
     )
     return done.result
-  })
+  }).pipe(CallerGuard.ofEffect)

@@ -22,6 +22,8 @@ import {
   Member,
   MemoryCluster,
   NodeName,
+  NodeProcedures,
+  runProcedure,
   SealogLocks,
   SealogRateLimiterStore,
   Watch
@@ -56,7 +58,7 @@ const calls = {
 
 describe.each([
   // A node reports its status without a wait.
-  ["a node", node, calls],
+  ["a node", node, { ...calls, procedure: runProcedure(NodeProcedures.checkCluster()) }],
   ["a client", client, { ...calls, status: EncryptionAdmin.status }]
 ])("an exception in the callback of a call to %s", (_, services, kinds) => {
   it.live.each(Object.entries(kinds))("is logged, and harms no other %s", ([, call]) => {
