@@ -9,6 +9,7 @@ import * as Logger from "effect/Logger"
 import * as Stream from "effect/Stream"
 import type { Revision } from "../../../src/domain/Ids.ts"
 import * as Span from "../../../src/domain/kv/Span.ts"
+import { connect } from "../../../src/layers/client/PromiseClient.ts"
 import * as SealogClient from "../../../src/layers/client/SealogClient.ts"
 import * as NodeFront from "../../../src/layers/front/NodeFront.ts"
 import * as LockQueue from "../../../src/layers/locks/LockQueue.ts"
@@ -53,8 +54,9 @@ const clientOf = Effect.fnUntraced(function* (first: { endpoint: { port: number 
   })
   yield* Effect.addFinalizer(() => Effect.sync(() => relay.close() && moveTo(first)))
   const { port } = relay.address() as { port: number }
-  const services = yield* Layer.build(SealogClient.layer({ endpoints: [`127.0.0.1:${port}`] }))
-  return { moveTo, services, watch: Context.get(services, Watch) }
+  const endpoints = [`127.0.0.1:${port}`]
+  const services = yield* Layer.build(SealogClient.layer({ endpoints }))
+  return { endpoints, moveTo, services, watch: Context.get(services, Watch) }
 })
 
 /** Waits for the first mark. Returns an effect that takes the next change sets. */
@@ -71,6 +73,26 @@ describe("a client that reconnects to a store that has gone back", () => {
         const restored = yield* nodeAt(1)
         moveTo(restored)
         expect(yield* Effect.flip(next)).toMatchObject({ ...goneBack, from: 4, oldest: 2 })
+      })
+  )
+
+  it.live(
+    "fails a promise client's resumed watch, and its subscription before the first item",
+    () =>
+      Effect.gen(function* () {
+        const { endpoints, moveTo } = yield* clientOf(yield* nodeAt(3))
+        const restored = yield* nodeAt(1)
+        yield* Effect.promise(async () => {
+          await using client = await connect({ endpoints })
+          const resumed = { key, revision: revision(4), isResumed: true }
+          const subscriptions = [await client.subscribe({ key }), await client.subscribe(resumed)]
+          moveTo(restored)
+          for (const sets of [
+            ...subscriptions.map(({ changes }) => changes),
+            client.watch(resumed)
+          ])
+            await expect(sets[Symbol.asyncIterator]().next()).rejects.toMatchObject(goneBack)
+        })
       })
   )
 
@@ -112,6 +134,19 @@ describe("a watch from a future revision", () => {
       yield* Effect.replicateEffect(served.put, 2)
       expect(yield* next).toMatchObject([{ revision: 3 }])
       expect(lines.warnings).toMatchObject([{ message: expect.stringContaining("revision 3,") }])
+    })
+  )
+
+  it.live("waits in a promise client's subscription too", () =>
+    Effect.gen(function* () {
+      const { endpoints } = yield* clientOf(yield* nodeAt(1))
+      yield* Effect.promise(async () => {
+        await using client = await connect({ endpoints })
+        const { changes } = await client.subscribe({ key, revision: revision(4) })
+        const next = changes[Symbol.asyncIterator]().next()
+        for (const value of ["2", "3", "4"]) await client.put(key, value)
+        expect((await next).value).toMatchObject({ revision: 4 })
+      })
     })
   )
 
