@@ -30,6 +30,7 @@ const commands = commandsAt([]).map(({ flags, path, subcommands }) => ({
 const foreignFlags: Readonly<Record<string, string>> = {
   "README.md": "--reset",
   "docs/embed/develop.md": "--watch",
+  "docs/embed/postgresql.md": "--statistics",
   "docs/embed/procedures.md": "--reset",
   "docs/embed/start.md": "--global --location",
   "docs/operate/data.md": "--from-key",
@@ -41,6 +42,7 @@ const foreignFlags: Readonly<Record<string, string>> = {
   "docs/operate/kubernetes-database.md": `--core --custom --delete-emptydir-data --exclude --for --from-file
     --image --no-owner --profile --replicas --single-transaction --tail --timeout`,
   "docs/operate/monitor.md": "--collector",
+  "docs/operate/postgresql.md": "--statistics",
   "docs/operate/systemd.md": "--collector --now --reference",
   "docs/operate/troubleshooting.md": "--previous",
   "docs/reference/library.md": `--dir --external --max-semi-space-size --platform ${codeOf("src/**/GcTuning.ts")}`,
