@@ -9,7 +9,7 @@ import * as Layer from "effect/Layer"
 import { NodeStopped } from "../../domain/engine/Errors.ts"
 import type { NodeName } from "../../domain/Ids.ts"
 import * as ShellCommand from "../../domain/ShellCommand.ts"
-import type { KekProvider } from "../../services/encryption/KekProvider.ts"
+import { KekProvider } from "../../services/encryption/KekProvider.ts"
 import { NodeStatus } from "../../services/node/NodeStatus.ts"
 import { Replica } from "../../services/requests/Replica.ts"
 import * as ClientServices from "../client/ClientServices.ts"
@@ -73,7 +73,10 @@ function memberOf({ directory, nodeName: name, plaintext }: OpenOptions) {
 
 function kekOf({ kekCommand: command, kekFile: path }: OpenOptions): Layer.Layer<KekProvider> {
   if (path) return KekProviderFile.layer({ path })
-  return command ? KekProviderCommand.layer({ command }) : KekProviderNone.layer
+  if (command) return KekProviderCommand.layer({ command })
+  // Errors name the source, and `open` has no flag.
+  const named = KekProvider.useSync((none) => ({ ...none, source: "the option kekFile" }))
+  return Layer.provide(Layer.effect(KekProvider, named), KekProviderNone.layer)
 }
 
 /** A node's layer is built even if the replay of its log has halted it. Such a store must not open. */
