@@ -21,6 +21,8 @@ export const keyBytesMax = kibibyte
 export const valueBytesMax = mebibyte
 /** The maximum size of one encoded request. */
 export const requestBytesMax = 4 * mebibyte
+/** A node reads requests up to this size from any client, without reserving memory. */
+export const smallRequestBytesMax = 64 * kibibyte
 /**
  * A transaction has three lists: compares, operations on success, and operations on failure. This is the
  * maximum length of each list.

@@ -128,6 +128,22 @@ describe("a client whose first node may be behind", () => {
     })
   )
 
+  it.live("learns of its removal from a large write too, without waiting for the deadline", () =>
+    Effect.gen(function* () {
+      const { admin, current, fileOf } = yield* behindNode
+      const access = Redacted.make(fileOf(current))
+      yield* Effect.gen(function* () {
+        const store = yield* KvStore
+        yield* store.put(text("k"), text("small"))
+        yield* admin.remove("app")
+        const denial = yield* Effect.flip(store.put(text("k"), text("small")))
+        expect(denial._tag).toBe("AccessDenied")
+        const failure = yield* Effect.flip(store.put(text("k"), new Uint8Array(mebibyte)))
+        expect(failure.message).toContain(denial.message)
+      }).pipe(Effect.provide(SealogClient.layer({ access, deadline: "10 seconds" })))
+    })
+  )
+
   /** Starts a metrics port, and returns an effect that gets the status of one request. */
   const scraperOf = Effect.fnUntraced(function* (services, key: NodeKey.NodeKey) {
     const metricsListen = { host: "127.0.0.1", port: 0 }
