@@ -26,8 +26,10 @@ interface SentRun {
   readonly overtakers: Overtakers
 }
 
-export function runsOf(writes: ReadonlyArray<KvFrame.Write>): ReadonlyArray<Run> {
-  const runs: Array<Array<KvFrame.Write>> = []
+export function runsOf<W extends KvFrame.Write>(
+  writes: ReadonlyArray<W>
+): ReadonlyArray<ReadonlyArray<W>> {
+  const runs: Array<Array<W>> = []
   for (const write of writes) {
     const last = runs.at(-1)
     if (last !== undefined && isSmall(last) === KvFrame.isSmall(write.command)) last.push(write)
