@@ -56,7 +56,8 @@ const lineOf = (name: string, result: Round, reference: number): string => {
   const ratio = (perSecond / reference).toFixed(2)
   const errorNote = errors === 0 ? "" : `, ${errors} errors`
   const cpu = `CPU of the nodes ${nodeCpuMicros.toFixed(0)} µs, of the client ${clientCpuMicros.toFixed(0)} µs`
-  const disk = `log commits ${result.syncs.toFixed(3)}, disk flushes ${result.deviceFlushes.toFixed(3)} a call`
+  const countOf = (count: number) => (Number.isNaN(count) ? "unknown" : count.toFixed(3))
+  const disk = `log commits ${countOf(result.syncs)}, disk flushes ${countOf(result.deviceFlushes)} a call`
   return `  ${name}: ${perSecond.toFixed(0)}/s (${ratio}), p50 ${p50Millis.toFixed(1)} ms, p99 ${p99Millis.toFixed(1)} ms, ${cpu}, ${disk}${errorNote}`
 }
 
