@@ -3,15 +3,12 @@
  * start each second, write once, and disappear without closing their session. No write may fail.
  */
 import { readFileSync } from "node:fs"
-import { join } from "node:path"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import * as Layer from "effect/Layer"
 import * as Redacted from "effect/Redacted"
 import * as Scope from "effect/Scope"
-import * as NodeProcess from "../scripts/processes/NodeProcess.ts"
-import * as TemporaryDirectory from "../scripts/processes/TemporaryDirectory.ts"
 import * as AccessFile from "../src/domain/access/AccessFile.ts"
 import * as Limits from "../src/domain/Limits.ts"
 import * as Endpoints from "../src/layers/client/Endpoints.ts"
@@ -43,20 +40,7 @@ export const writeAndVanish = Effect.fnUntraced(function* (credentials: AccessFi
 
 export const run = Effect.fnUntraced(function* (seconds: number) {
   const cluster = yield* SealogCluster.start("members over TLS")
-  const path = join(yield* TemporaryDirectory.make("fleet"), "web.access")
-  const socket = join(cluster.directoryOf(cluster.leaderName), "SOCKET")
-  yield* NodeProcess.run(
-    "access",
-    "add",
-    "web",
-    "--role",
-    "write",
-    "--out",
-    path,
-    "--endpoint",
-    socket
-  )
-  const file = readFileSync(path)
+  const file = readFileSync(yield* cluster.addWriter("web"))
   const stores = yield* Effect.forEach(
     numbered(liveCount),
     Effect.fnUntraced(function* () {

@@ -1,11 +1,9 @@
 /** A node to measure. It is the node that programs embed, in a directory that is removed with the scope. */
 import { randomBytes } from "node:crypto"
-import { mkdtemp, rm } from "node:fs/promises"
-import { tmpdir } from "node:os"
-import { join } from "node:path"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
+import * as TemporaryDirectory from "../scripts/processes/TemporaryDirectory.ts"
 import type { NodeName } from "../src/domain/Ids.ts"
 import * as KekProviderMemory from "../src/layers/encryption/KekProviderMemory.ts"
 import * as Sealog from "../src/layers/node/Sealog.ts"
@@ -22,14 +20,9 @@ export interface Measured {
   readonly entryCount: () => number
 }
 
-const directory = Effect.acquireRelease(
-  Effect.promise(() => mkdtemp(join(tmpdir(), "sealog-bench-"))),
-  (path) => Effect.promise(() => rm(path, { recursive: true, force: true }))
-)
-
 export const open = Effect.fnUntraced(function* (mode: Mode) {
   const node = Sealog.layerKv({
-    directory: yield* directory,
+    directory: yield* TemporaryDirectory.make("bench"),
     nodeName: "bench" as NodeName,
     beginSealed: mode === "sealed"
   })

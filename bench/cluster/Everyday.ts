@@ -3,7 +3,7 @@ import { dirname, join } from "node:path"
 import * as Effect from "effect/Effect"
 import * as NodeProcess from "../../scripts/processes/NodeProcess.ts"
 import * as AskedProcess from "../AskedProcess.ts"
-import { keyCount, type Stretch, valueBytes } from "./Callers.ts"
+import type { Stretch } from "./Callers.ts"
 import * as Comparison from "./Comparison.ts"
 import * as EtcdCluster from "./EtcdCluster.ts"
 import type { Options, Tell } from "./Scenario.ts"
@@ -91,16 +91,14 @@ const startSealog = Effect.fnUntraced(function* (program: string | undefined, ru
 export const run = Effect.fnUntraced(function* (options: Options, say: Tell) {
   const { beside, callers } = options
   const etcd = yield* EtcdCluster.start
-  const runInGo: RunInGo = (load) => etcd.ask({ keyCount, valueBytes, ...load })
   const builds = yield* Effect.forEach([undefined, ...beside], (program) =>
-    startSealog(program, runInGo)
+    startSealog(program, etcd.run)
   )
-  const sides: ReadonlyArray<Side<Load>> = [{ ...etcd, name: "etcd", run: runInGo }, ...builds]
   const rows = (Object.keys(titles) as Array<keyof typeof titles>).map((call) => ({
     call,
     callers: call === "range" || call === "contended" ? Math.ceil(callers / 8) : callers
   }))
-  return yield* compare(sides, rows, options, say)
+  return yield* compare([etcd, ...builds], rows, options, say)
 })
 
 /** Fills each side, and measures the rows. The first side is written in Go, so it needs no warm-up. */

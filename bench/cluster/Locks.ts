@@ -49,17 +49,9 @@ const makeTake = () => {
 
 /** Runs one caller per element of `contenders`, each through that `Locks` service. */
 const contend = (contenders: ReadonlyArray<Locks["Service"]>, seconds: number) =>
-  Effect.gen(function* () {
-    const answers = new Callers.Answers()
-    const take = makeTake()
-    const from = performance.now()
-    const goesOn = () => performance.now() < from + 1_000 * seconds
-    const callers = contenders.map((locks) =>
-      Callers.run(answers, { callers: 1, call: take(locks), goesOn })
-    )
-    yield* Effect.all(callers, { concurrency: "unbounded" })
-    return answers.between(from, performance.now())
-  })
+  Effect.suspend(() =>
+    Callers.runFor(seconds, { callers: contenders.length, call: contenders.map(makeTake()) })
+  )
 
 const lineOf = (name: string, result: Measured, reference: number) => {
   const { errors, p50Millis, p99Millis, perSecond } = result

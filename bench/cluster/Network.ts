@@ -1,14 +1,12 @@
 /** Compares Sealog with etcd at a round trip of 10 ms, between the members and to the client. */
 import * as Effect from "effect/Effect"
 import * as Endpoint from "../../src/domain/Endpoint.ts"
-import { keyCount, valueBytes } from "./Callers.ts"
 import * as Distance from "./Distance.ts"
 import * as EtcdCluster from "./EtcdCluster.ts"
 import * as Everyday from "./Everyday.ts"
 import type { Options, Tell } from "./Scenario.ts"
 import * as SealogCluster from "./SealogCluster.ts"
 import * as SealogSide from "./SealogSide.ts"
-import type { Side } from "./Side.ts"
 
 const roundTripMillis = 10
 
@@ -23,13 +21,11 @@ const startSealog = Effect.fnUntraced(function* (program: string | undefined) {
 export const run = Effect.fnUntraced(function* (options: Options, say: Tell) {
   const { beside, callers } = options
   const etcd = yield* EtcdCluster.startApart(roundTripMillis)
-  const sides: ReadonlyArray<Side<Everyday.Load>> = [
-    { ...etcd, name: "etcd", run: (load) => etcd.ask({ keyCount, valueBytes, ...load }) },
-    ...(yield* Effect.forEach([undefined, ...beside], startSealog))
-  ]
+  const sides = [etcd, ...(yield* Effect.forEach([undefined, ...beside], startSealog))]
   const rows: ReadonlyArray<Everyday.Row> = [
     { call: "put", callers: 1 },
     { call: "get", callers: 1 },
+    // The pauses set this row's rate, so only its latencies compare.
     { call: "put", callers, pauseMillis: 100 },
     { call: "mixed", callers },
     { call: "txn-read", callers }

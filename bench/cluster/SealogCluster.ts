@@ -48,6 +48,13 @@ export const start = Effect.fnUntraced(function* (
     ...cluster,
     admin,
     leaderName,
+    /** Creates an access file with the role `write`, and returns its path. Its clients use TLS. */
+    addWriter: (name: string) => {
+      const path = join(directory, `${name}.access`)
+      const socket = join(cluster.directoryOf(leaderName), "SOCKET")
+      const flags = ["--role", "write", "--out", path, "--endpoint", socket]
+      return Effect.as(NodeProcess.run("access", "add", name, ...flags), path)
+    },
     /** A client that sends to the leader and never retries. */
     leaderClient: yield* PlainClient.connect(leader),
     /** The store of a default client that is also connected to the leader. */

@@ -1,20 +1,19 @@
 /** Compares Sealog with Vault. Both are encrypted, and use TLS to their clients and between their nodes. */
 import { spawnSync } from "node:child_process"
-import { join } from "node:path"
+import { readFileSync } from "node:fs"
 import * as Effect from "effect/Effect"
-import * as NodeProcess from "../../scripts/processes/NodeProcess.ts"
+import * as Layer from "effect/Layer"
+import * as Redacted from "effect/Redacted"
 import * as Endpoint from "../../src/domain/Endpoint.ts"
 import * as Limits from "../../src/domain/Limits.ts"
 import * as SealogClient from "../../src/layers/client/SealogClient.ts"
 import * as Kv from "../../src/layers/program/Kv.ts"
 import { summaryOf } from "../../test/support/Summary.ts"
-import { keyCount, valueBytes } from "./Callers.ts"
 import * as EtcdCluster from "./EtcdCluster.ts"
 import * as Everyday from "./Everyday.ts"
 import * as Footprint from "./Footprint.ts"
 import type { Options, Tell } from "./Scenario.ts"
 import * as SealogCluster from "./SealogCluster.ts"
-import type { Side } from "./Side.ts"
 import * as VaultCluster from "./VaultCluster.ts"
 
 /** Vault does not report its log's commits. */
@@ -22,29 +21,28 @@ const syncs = Effect.succeed(Number.NaN)
 
 const startVault = Effect.gen(function* () {
   const { authorityFile, leader, nodePids } = yield* VaultCluster.start(5)
-  const { ask, clientPid } = yield* EtcdCluster.startClient("vault", authorityFile)
-  const run: Side<Everyday.Load>["run"] = (load) =>
-    ask({ keyCount, valueBytes, ...leader, ...load })
-  return { name: "vault", nodePids, clientPid, syncs, run }
+  const { clientPid, run } = yield* EtcdCluster.startClient("vault", authorityFile)
+  const runAtLeader = (load: Everyday.Load) => run({ ...leader, ...load })
+  return { name: "vault", nodePids, clientPid, syncs, run: runAtLeader }
 })
 
 const startSealog = Effect.gen(function* () {
-  const { directoryOf, endpointOf, leaderName, nodes } =
+  const { addWriter, endpointOf, leaderName, nodes } =
     yield* SealogCluster.start("members over TLS")
   const endpoint = Endpoint.format(endpointOf(leaderName))
-  const accessFile = `${directoryOf(leaderName)}.access`
-  const socket = join(directoryOf(leaderName), "SOCKET")
-  const flags = ["--role", "write", "--out", accessFile, "--endpoint", socket]
-  yield* NodeProcess.run("access", "add", "app", ...flags)
-  const callers = yield* Everyday.startCallers({ endpoint, accessFile })
+  const callers = yield* Everyday.startCallers({ endpoint, accessFile: yield* addWriter("app") })
   return { name: "sealog", nodePids: [...nodes.values()].map(({ pid }) => pid), syncs, ...callers }
 })
 
 /** Returns an effect that kills the leader of a new cluster, and ends when a put has succeeded. */
-const sealogFailover = Effect.map(SealogCluster.start("members over TLS"), (cluster) => {
-  const endpoints = SealogCluster.names.map((name) => Endpoint.format(cluster.endpointOf(name)))
-  const put = Effect.provide(Kv.put("after", "b"), SealogClient.layer({ endpoints }))
-  return { failOver: Effect.andThen(cluster.kill(cluster.leaderName), put) }
+const sealogFailover = Effect.gen(function* () {
+  const { addWriter, endpointOf, kill, leaderName } = yield* SealogCluster.start("members over TLS")
+  const endpoints = SealogCluster.names.map((name) => Endpoint.format(endpointOf(name)))
+  const access = Redacted.make(readFileSync(yield* addWriter("app"), "utf8"))
+  const client = yield* Layer.build(SealogClient.layer({ endpoints, access }))
+  const put = Effect.provide(Kv.put("after", "b"), client)
+  yield* put
+  return { failOver: Effect.andThen(kill(leaderName), put) }
 })
 
 const failovers = {

@@ -75,10 +75,10 @@ export const start = Effect.fnUntraced(function* (multiplier: number) {
   // The default policy would double the cost of a call.
   const grant = { policies: ["app"], no_default_policy: true }
   const token = (yield* ask(0, "auth/token/create", root, grant)).auth.client_token
-  yield* Effect.repeat(Effect.delay(ask(0, "sys/storage/raft/configuration", root), 200), {
-    until: ({ data }) => data.config.servers.filter(({ voter }) => voter).length === ids.length,
-    times: 300
-  })
+  const lastVoter = Effect.map(ask(0, "sys/storage/raft/configuration", root), ({ data }) =>
+    data.config.servers.filter(({ voter }) => voter).at(ids.length - 1)
+  )
+  yield* Cluster.until("third voter of Vault", lastVoter)
   // Vault's client knows one node, so a survivor is found by asking both.
   const putAtSurvivor = Effect.raceAll([1, 2].map((id) => ask(id, "kv/after", token, { a: "b" })))
   const killLeader = Effect.sync(() => nodes[0]!.kill("SIGKILL"))
