@@ -42,13 +42,14 @@ const measure = Effect.fnUntraced(function* <L>(side: Side<L>, load: L) {
 const fields = [
   ...["calls", "perSecond", "p50Millis", "p99Millis"],
   ...["nodeCpuMicros", "clientCpuMicros", "syncs", "deviceFlushes"]
-] as ReadonlyArray<keyof Round>
+] as ReadonlyArray<Exclude<keyof Round, "firstFailure">>
 
 /** Errors are summed, because a median would hide the errors of a single round. */
 const summarise = (rounds: ReadonlyArray<Round>) =>
   Object.fromEntries([
     ...fields.map((field) => [field, summaryOf(rounds.map((round) => round[field])).median]),
-    ["errors", rounds.reduce((sum, { errors }) => sum + errors, 0)]
+    ["errors", rounds.reduce((sum, { errors }) => sum + errors, 0)],
+    ["firstFailure", rounds.find(({ errors }) => errors > 0)?.firstFailure]
   ]) as Round
 
 const lineOf = (name: string, result: Round, reference: number): string => {

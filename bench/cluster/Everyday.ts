@@ -112,7 +112,7 @@ export const compare = Effect.fnUntraced(function* (
   let firstFailure: string | undefined
   const count = (title: string, name: string, result: Measured) => {
     errors += result.errors
-    if (result.errors > 0) firstFailure ??= `${title}, at ${name}`
+    if (result.errors > 0) firstFailure ??= `${title}, at ${name}: ${result.firstFailure ?? ""}`
   }
   for (const side of sides) {
     count(

@@ -88,7 +88,10 @@ const connect = Effect.gen(function* () {
     },
     mixed: (caller, load) => client[numbers.below(2) === 0 ? "put" : "txn-get"](caller, load),
     "txn-read": () => {
-      const onSuccess = Array.from({ length: 4 }, () => KvOperation.get(anyKey()))
+      // Each key is from another quarter, because a transaction may not repeat a key.
+      const keyIn = (quarter: number) =>
+        keyAt(quarter * (keyCount / 4) + numbers.below(keyCount / 4))
+      const onSuccess = [0, 1, 2, 3].map((quarter) => KvOperation.get(keyIn(quarter)))
       return store.txn({ compares: [], onSuccess, onFailure: [] })
     },
     range: () => {

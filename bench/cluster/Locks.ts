@@ -80,7 +80,8 @@ export const run = Effect.fnUntraced(function* (
   yield* Turns.take(turnsOf(warmSeconds / 2), 1)
   const results = yield* Turns.take(turnsOf(seconds), rounds)
   const sides = results.map(({ name, rounds }) => {
-    const median = (field: keyof Measured) => summaryOf(rounds.map((round) => round[field])).median
+    const median = (field: Exclude<keyof Measured, "firstFailure">) =>
+      summaryOf(rounds.map((round) => round[field])).median
     return {
       name,
       ...{ calls: median("calls"), perSecond: median("perSecond") },

@@ -27,6 +27,7 @@ export interface Measured {
   readonly p50Millis: number
   readonly p99Millis: number
   readonly errors: number
+  readonly firstFailure?: string | undefined
 }
 
 export interface Side<L = Load> {
