@@ -115,12 +115,6 @@ export type {
   Result as CompactResult
 } from "./layers/operations/Compact.ts"
 export type {
-  Event as EncryptEvent,
-  Failure as EncryptFailure,
-  Result as EncryptResult
-} from "./layers/operations/EncryptEverything.ts"
-export { AuditUnavailable, reasonsOf as auditReasons } from "./layers/operations/EncryptionAudit.ts"
-export type {
   Failure as GrantAccessFailure,
   Options as GrantAccessOptions,
   Result as GrantAccessResult,
@@ -135,11 +129,6 @@ export {
   ImportStopped
 } from "./layers/operations/KvImport.ts"
 export {
-  type Done as ProcedureDone,
-  type Procedure,
-  run as runProcedure
-} from "./layers/operations/Procedure.ts"
-export {
   type Event as PurgeEvent,
   type Failure as PurgeFailure,
   type Options as PurgeOptions,
@@ -153,7 +142,18 @@ export {
   MemberIsThere,
   type Result as ReplaceMemberResult
 } from "./layers/operations/ReplaceMember.ts"
-export { RewriteIncomplete, RewriteNotSeen } from "./layers/operations/RewriteWait.ts"
+export type {
+  Event as EncryptEvent,
+  Failure as EncryptFailure,
+  Result as EncryptResult
+} from "./layers/procedures/EncryptEverything.ts"
+export { AuditUnavailable, reasonsOf as auditReasons } from "./layers/procedures/EncryptionAudit.ts"
+export {
+  type Done as ProcedureDone,
+  type Procedure,
+  run as runProcedure
+} from "./layers/procedures/Procedure.ts"
+export { RewriteIncomplete, RewriteNotSeen } from "./layers/procedures/RewriteWait.ts"
 
 // ── Identifiers ──────────────────────────────────────────────────────────────────────────────────
 
@@ -279,19 +279,19 @@ export type {
 } from "./domain/members/Administration.ts"
 export type { NewcomerUnknown as InferredNewcomerUnknown } from "./domain/members/Errors.ts"
 export type { MemberResult as InferredCompactMemberResult } from "./layers/operations/Compact.ts"
-export type { Step as InferredProcedureStep } from "./layers/operations/Procedure.ts"
 export type { Progress as InferredPurgeProgress } from "./layers/operations/Purge.ts"
-export type { Progress as InferredRewriteProgress } from "./layers/operations/RewriteWait.ts"
+export type { Step as InferredProcedureStep } from "./layers/procedures/Procedure.ts"
+export type { Progress as InferredRewriteProgress } from "./layers/procedures/RewriteWait.ts"
 export type {
   Event as InferredScrubEvent,
   MemberResult as InferredScrubMemberResult,
   Result as InferredScrubResult
-} from "./layers/operations/RollingScrub.ts"
-export type { OverQuota as InferredOverQuota } from "./layers/operations/RoomCheck.ts"
+} from "./layers/procedures/RollingScrub.ts"
+export type { OverQuota as InferredOverQuota } from "./layers/procedures/RoomCheck.ts"
 export type {
   Resumed as InferredScrubResumed,
   Waiting as InferredScrubWaiting
-} from "./layers/operations/ScrubWait.ts"
+} from "./layers/procedures/ScrubWait.ts"
 export type { Entry as InferredKvEntry } from "./layers/program/Kv.ts"
 export type { Failure as InferredPastChangesFailure } from "./layers/program/PastChanges.ts"
 export type {

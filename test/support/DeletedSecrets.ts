@@ -2,8 +2,8 @@
 import * as Effect from "effect/Effect"
 import { withWrites } from "../../scripts/processes/PlainClient.ts"
 import type { SessionId } from "../../src/domain/log/Request.ts"
-import { type Client, untilKnown } from "../../src/layers/operations/ProcedureClient.ts"
-import * as RewriteWait from "../../src/layers/operations/RewriteWait.ts"
+import { type Client, untilKnown } from "../../src/layers/procedures/ProcedureClient.ts"
+import * as RewriteWait from "../../src/layers/procedures/RewriteWait.ts"
 
 export const deleted = {
   name: "erased-name",

@@ -21,6 +21,7 @@ export const rooms: Readonly<Record<string, ReadonlyArray<string>>> = {
   wire: ["socket"],
   integrity: ["cleanup", "wire"],
   client: ["locks", "program", "socket", "wire"],
+  procedures: ["wire", "client"],
   encryption: ["administration", "telemetry"],
   peer: ["socket", "telemetry"],
   rpc: ["socket", "wire"],
@@ -47,8 +48,8 @@ export const rooms: Readonly<Record<string, ReadonlyArray<string>>> = {
     "database-log"
   ],
   "in-process": ["socket", "wire", "client", "encryption", "node"],
-  operations: ["socket", "storage", "wire", "client", "encryption", "node"],
-  http: ["locks", "socket", "client", "encryption", "operations"],
+  operations: ["socket", "storage", "wire", "client", "procedures", "encryption", "node"],
+  http: ["locks", "socket", "client", "procedures", "encryption"],
   command: [
     "locks",
     "program",
@@ -57,6 +58,7 @@ export const rooms: Readonly<Record<string, ReadonlyArray<string>>> = {
     "telemetry",
     "wire",
     "client",
+    "procedures",
     "encryption",
     "rpc",
     "admission",

@@ -2,7 +2,7 @@
  * Holds up a rewrite before it takes the disk space that clients need (SPEC §18).
  *
  * Every member applies the steps, so one low disk is enough.
- * Proof: `test/layers/cleanup/Rewriter.test.ts`, `test/layers/operations/RoomCheck.test.ts`.
+ * Proof: `test/layers/cleanup/Rewriter.test.ts`, `test/layers/procedures/RoomCheck.test.ts`.
  */
 import * as Effect from "effect/Effect"
 import type { RewriteStatus } from "../../domain/api/AdminApi.ts"

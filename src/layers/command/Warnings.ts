@@ -6,9 +6,9 @@
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
 import * as RestartFindings from "../client/RestartFindings.ts"
-import * as EncryptionChecks from "../operations/EncryptionChecks.ts"
 import * as FingerprintChange from "../operations/FingerprintChange.ts"
-import type { Client } from "../operations/ProcedureClient.ts"
+import * as EncryptionChecks from "../procedures/EncryptionChecks.ts"
+import type { Client } from "../procedures/ProcedureClient.ts"
 import * as Output from "./Output.ts"
 import * as Progress from "./Progress.ts"
 

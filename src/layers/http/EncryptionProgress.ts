@@ -7,7 +7,7 @@
  */
 import type { NodeStatus, SurveyedNode } from "../../domain/api/AdminApi.ts"
 import type { MemberStatus } from "../../domain/api/MemberApi.ts"
-import * as EncryptEverything from "../operations/EncryptEverything.ts"
+import * as EncryptEverything from "../procedures/EncryptEverything.ts"
 
 /** How long a run may show no work. It covers a transfer of the leadership, and the copy of a log. */
 export const idleMillisMax = 10_000

@@ -16,10 +16,10 @@ import { type KeySlot, SlotName } from "../../domain/encryption/KeySlot.ts"
 import * as ZeroSlot from "../../domain/encryption/ZeroSlot.ts"
 import type { KeyId, LogIndex, NodeName } from "../../domain/Ids.ts"
 import * as ReadableError from "../../domain/ReadableError.ts"
+import * as Procedure from "../procedures/Procedure.ts"
+import { type Client, untilKnown } from "../procedures/ProcedureClient.ts"
+import * as RollingScrub from "../procedures/RollingScrub.ts"
 import * as MonotonicClock from "../runtime/MonotonicClock.ts"
-import * as Procedure from "./Procedure.ts"
-import { type Client, untilKnown } from "./ProcedureClient.ts"
-import * as RollingScrub from "./RollingScrub.ts"
 
 /** The new KEK for `changeKek`, and the slots to keep. */
 export interface Options {

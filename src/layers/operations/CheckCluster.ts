@@ -4,9 +4,9 @@ import * as Effect from "effect/Effect"
 import type { ClusterCheck } from "../../domain/api/CheckApi.ts"
 import * as ReadableError from "../../domain/ReadableError.ts"
 import * as RestartFindings from "../client/RestartFindings.ts"
+import * as Procedure from "../procedures/Procedure.ts"
+import type { Client } from "../procedures/ProcedureClient.ts"
 import * as Connection from "../wire/Connection.ts"
-import * as Procedure from "./Procedure.ts"
-import type { Client } from "./ProcedureClient.ts"
 
 /** The connected node runs an earlier release, so no member was checked. */
 export class CheckUnavailable extends ReadableError.Tagged("CheckUnavailable")<{

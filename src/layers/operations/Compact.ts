@@ -5,9 +5,9 @@
  */
 import * as Effect from "effect/Effect"
 import type { NodeName } from "../../domain/Ids.ts"
-import * as Procedure from "./Procedure.ts"
-import { type Client, untilKnown } from "./ProcedureClient.ts"
-import * as RollingScrub from "./RollingScrub.ts"
+import * as Procedure from "../procedures/Procedure.ts"
+import { type Client, untilKnown } from "../procedures/ProcedureClient.ts"
+import * as RollingScrub from "../procedures/RollingScrub.ts"
 
 /** A member that has new files. A size is missing if the member did not answer when it was measured. */
 export type MemberResult = {

@@ -9,7 +9,7 @@ import * as Exit from "effect/Exit"
 import type * as Scope from "effect/Scope"
 import * as Stream from "effect/Stream"
 import type { KeySlot } from "../../domain/encryption/KeySlot.ts"
-import type { Client } from "./ProcedureClient.ts"
+import type { Client } from "../procedures/ProcedureClient.ts"
 
 type Slots = ReadonlyArray<Pick<KeySlot, "kind" | "name">>
 

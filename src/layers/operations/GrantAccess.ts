@@ -18,8 +18,8 @@ import * as PrintableText from "../../domain/PrintableText.ts"
 import * as JoinSecret from "../../domain/peer/JoinSecret.ts"
 import * as NodeKey from "../../domain/peer/NodeKey.ts"
 import * as OptionArguments from "../decorators/OptionArguments.ts"
-import * as Procedure from "./Procedure.ts"
-import { type Client, untilKnown } from "./ProcedureClient.ts"
+import * as Procedure from "../procedures/Procedure.ts"
+import { type Client, untilKnown } from "../procedures/ProcedureClient.ts"
 
 /** The new client of `grantAccess`. The roles `read` and `write` need either `prefix` or `all`. */
 export interface Options {

@@ -16,12 +16,12 @@ import * as ReadableError from "../../domain/ReadableError.ts"
 import type { Purge } from "../../domain/state/PurgeRecord.ts"
 import { awaitsSweep } from "../../services/expiry/KeyExpiry.ts"
 import * as OptionArguments from "../decorators/OptionArguments.ts"
+import * as Procedure from "../procedures/Procedure.ts"
+import { type Client, pause, untilKnown } from "../procedures/ProcedureClient.ts"
+import * as RollingScrub from "../procedures/RollingScrub.ts"
 import * as RunningClock from "../runtime/RunningClock.ts"
 import * as Connection from "../wire/Connection.ts"
-import * as Procedure from "./Procedure.ts"
-import { type Client, pause, untilKnown } from "./ProcedureClient.ts"
 import * as PurgeCheck from "./PurgeCheck.ts"
-import * as RollingScrub from "./RollingScrub.ts"
 
 /** The options of `purge`. */
 export interface Options {

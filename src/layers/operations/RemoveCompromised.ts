@@ -8,8 +8,8 @@
 import * as Effect from "effect/Effect"
 import type { MemberId, NodeName } from "../../domain/Ids.ts"
 import { MemberUnknown } from "../../domain/members/Errors.ts"
-import * as Procedure from "./Procedure.ts"
-import { type Client, untilKnown } from "./ProcedureClient.ts"
+import * as Procedure from "../procedures/Procedure.ts"
+import { type Client, untilKnown } from "../procedures/ProcedureClient.ts"
 import * as RenewKey from "./RenewKey.ts"
 
 export type Event = Procedure.Step<"remove" | "replaceKeys">

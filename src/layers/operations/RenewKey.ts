@@ -6,7 +6,7 @@
  * Proof: `test/e2e/Compromised.test.ts`, `test/simulation/operators/`.
  */
 import * as Effect from "effect/Effect"
-import { type Client, untilKnown } from "./ProcedureClient.ts"
+import { type Client, untilKnown } from "../procedures/ProcedureClient.ts"
 
 /** The new fingerprint, and the clients whose access files must be updated. */
 export type Result = { readonly fingerprint: string; readonly clients: ReadonlyArray<string> }

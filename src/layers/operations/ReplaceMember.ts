@@ -9,8 +9,8 @@
 import * as Effect from "effect/Effect"
 import type { MemberId, NodeName } from "../../domain/Ids.ts"
 import * as ReadableError from "../../domain/ReadableError.ts"
-import * as Procedure from "./Procedure.ts"
-import type { Client } from "./ProcedureClient.ts"
+import * as Procedure from "../procedures/Procedure.ts"
+import type { Client } from "../procedures/ProcedureClient.ts"
 
 /** The progress of `replaceMember`. The `remove` step is skipped if no member has the requested name. */
 export type Event = Procedure.Step<"check" | "remove" | "invite">

@@ -11,9 +11,9 @@ import type { KekProvider } from "../../services/encryption/KekProvider.ts"
 import type { KvStore } from "../../services/requests/KvStore.ts"
 import * as ByteArguments from "../decorators/ByteArguments.ts"
 import * as OptionArguments from "../decorators/OptionArguments.ts"
+import type * as Procedure from "../procedures/Procedure.ts"
 import type * as InputFile from "./InputFile.ts"
 import * as KvRestore from "./KvRestore.ts"
-import type * as Procedure from "./Procedure.ts"
 import * as SnapshotReading from "./SnapshotReading.ts"
 
 /** The snapshot that {@link restoreKeys} reads, and the keys that it may write. */

@@ -7,10 +7,10 @@ import type { DekPlace } from "../../domain/encryption/Errors.ts"
 import type { KeyId } from "../../domain/Ids.ts"
 import type { RetireOptions } from "../../services/cleanup/KeyRetirement.ts"
 import * as Idempotent from "../client/Idempotent.ts"
-import type * as Procedure from "./Procedure.ts"
-import { type Client, untilKnown } from "./ProcedureClient.ts"
-import * as RewriteWait from "./RewriteWait.ts"
-import * as RollingScrub from "./RollingScrub.ts"
+import type * as Procedure from "../procedures/Procedure.ts"
+import { type Client, untilKnown } from "../procedures/ProcedureClient.ts"
+import * as RewriteWait from "../procedures/RewriteWait.ts"
+import * as RollingScrub from "../procedures/RollingScrub.ts"
 
 /** The data key for `retireDek`. */
 export interface Options extends RetireOptions {

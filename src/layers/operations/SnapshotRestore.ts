@@ -49,11 +49,11 @@ import * as CsprngNode from "../node/CsprngNode.ts"
 import * as Node from "../node/Node.ts"
 import * as NodeConfigLive from "../node/NodeConfigLive.ts"
 import * as NodeOptions from "../node/NodeOptions.ts"
+import * as Procedure from "../procedures/Procedure.ts"
 import * as FirstNodeKey from "../storage/FirstNodeKey.ts"
 import * as NewDataDirectory from "../storage/NewDataDirectory.ts"
 import * as FingerprintChange from "./FingerprintChange.ts"
 import * as InputFile from "./InputFile.ts"
-import * as Procedure from "./Procedure.ts"
 import * as SnapshotReading from "./SnapshotReading.ts"
 
 export interface Options {

@@ -20,8 +20,8 @@ import { SnapshotState } from "../../domain/snapshot/SnapshotState.ts"
 import type { TableRow } from "../../domain/snapshot/SnapshotStream.ts"
 import { KekProvider } from "../../services/encryption/KekProvider.ts"
 import * as OptionArguments from "../decorators/OptionArguments.ts"
+import * as Procedure from "../procedures/Procedure.ts"
 import * as InputFile from "./InputFile.ts"
-import * as Procedure from "./Procedure.ts"
 import * as SnapshotReading from "./SnapshotReading.ts"
 
 const groupId = 0 as GroupId

@@ -2,7 +2,7 @@
  * The optional header that names the members whose KEK source an encryption must not ask again (SPEC §14).
  *
  * Its two requests have no payload. An earlier release would reject a payload, but it ignores a header.
- * Proof: `test/layers/operations/KekCheck.test.ts`, `test/e2e/KekSource.test.ts`.
+ * Proof: `test/layers/procedures/KekCheck.test.ts`, `test/e2e/KekSource.test.ts`.
  */
 import * as Effect from "effect/Effect"
 import type * as Headers from "effect/http/Headers"

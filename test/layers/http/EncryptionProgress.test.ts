@@ -1,7 +1,7 @@
 /** Whether the page takes an encryption for running or for stopped. */
 import { expect, it } from "vitest"
 import { idleMillisMax, type Poll, Tracker } from "../../../src/layers/http/EncryptionProgress.ts"
-import { steps } from "../../../src/layers/operations/EncryptEverything.ts"
+import { steps } from "../../../src/layers/procedures/EncryptEverything.ts"
 
 /** Two members that have completed `stepCount` steps. `status` and `rewrite` are those of n2. */
 const poll = (stepCount: number, { rewrite, ...status }: Record<string, unknown> = {}) => {

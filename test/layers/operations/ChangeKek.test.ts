@@ -11,7 +11,7 @@ import {
 } from "../../../src/client.ts"
 import { KekProvider } from "../../../src/index.ts"
 import { awaitMembers, make } from "../../../src/layers/operations/ChangeKek.ts"
-import type { Client } from "../../../src/layers/operations/ProcedureClient.ts"
+import type { Client } from "../../../src/layers/procedures/ProcedureClient.ts"
 import { inTime } from "../../support/FrontedCluster.ts"
 import { servedNode, servedNodeAt } from "../../support/ServedNode.ts"
 import { clientAt, nameOf, stopAt } from "./Program.ts"

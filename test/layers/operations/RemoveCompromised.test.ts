@@ -3,9 +3,9 @@ import { expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import { NotLeader } from "../../../src/domain/engine/Errors.ts"
 import { NodeName } from "../../../src/domain/Ids.ts"
-import * as Procedure from "../../../src/layers/operations/Procedure.ts"
-import type { Client } from "../../../src/layers/operations/ProcedureClient.ts"
 import * as RemoveCompromised from "../../../src/layers/operations/RemoveCompromised.ts"
+import * as Procedure from "../../../src/layers/procedures/Procedure.ts"
+import type { Client } from "../../../src/layers/procedures/ProcedureClient.ts"
 
 it.live(
   "removing a compromised member rotates the raft and storage data keys, and retries a rotation that fails with NotLeader",

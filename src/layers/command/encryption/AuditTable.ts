@@ -9,7 +9,7 @@ import type { ClusterAudit } from "../../../domain/api/AuditApi.ts"
 import type * as FileHistory from "../../../domain/audit/FileHistory.ts"
 import type * as MemberAudit from "../../../domain/audit/MemberAudit.ts"
 import type { SealCount } from "../../../domain/audit/SealCount.ts"
-import * as EncryptionAudit from "../../operations/EncryptionAudit.ts"
+import * as EncryptionAudit from "../../procedures/EncryptionAudit.ts"
 import * as Output from "../Output.ts"
 
 type Audit = MemberAudit.MemberAudit

@@ -8,7 +8,7 @@
  * `test/e2e/CapabilityGate.test.ts`.
  */
 import { sentenceOf } from "../../../domain/capability/Reason.ts"
-import { type Outcomes, refusalOf } from "../../operations/EncryptEverything.ts"
+import { type Outcomes, refusalOf } from "../../procedures/EncryptEverything.ts"
 import * as KeyChangeNote from "../KeyChangeNote.ts"
 import * as Output from "../Output.ts"
 

@@ -6,7 +6,7 @@ import type { MemberAudit } from "../../../../src/domain/audit/MemberAudit.ts"
 import type { KeyId, LogIndex } from "../../../../src/domain/Ids.ts"
 import * as Audit from "../../../../src/layers/command/encryption/Audit.ts"
 import * as AuditTable from "../../../../src/layers/command/encryption/AuditTable.ts"
-import { isClean, notesOf, reasonsOf } from "../../../../src/layers/operations/EncryptionAudit.ts"
+import { isClean, notesOf, reasonsOf } from "../../../../src/layers/procedures/EncryptionAudit.ts"
 
 const none = { clearCount: 0, unreadableCount: 0, sealed: [] }
 const clean = {

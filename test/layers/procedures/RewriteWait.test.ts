@@ -4,8 +4,8 @@ import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import * as TestClock from "effect/testing/TestClock"
 import type { LogIndex } from "../../../src/domain/Ids.ts"
-import type { Client } from "../../../src/layers/operations/ProcedureClient.ts"
-import * as RewriteWait from "../../../src/layers/operations/RewriteWait.ts"
+import type { Client } from "../../../src/layers/procedures/ProcedureClient.ts"
+import * as RewriteWait from "../../../src/layers/procedures/RewriteWait.ts"
 
 const earlier = { keyId: 1, begunIndex: 5, endedIndex: 9 }
 const running = { keyId: 2, begunIndex: 20, endedIndex: 0 }

@@ -4,7 +4,7 @@ import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import * as Stream from "effect/Stream"
-import * as Procedure from "../../../src/layers/operations/Procedure.ts"
+import * as Procedure from "../../../src/layers/procedures/Procedure.ts"
 
 type Event = Procedure.Step<"first" | "second">
 

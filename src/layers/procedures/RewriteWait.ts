@@ -3,7 +3,7 @@
  *
  * The rewrite's status comes from the node that the client is connected to, which may lag behind the leader.
  * If that status still describes an earlier rewrite, this module waits for the node to catch up.
- * Proof: `test/layers/operations/RewriteWait.test.ts`.
+ * Proof: `test/layers/procedures/RewriteWait.test.ts`.
  */
 
 import * as Effect from "effect/Effect"

@@ -4,7 +4,7 @@
  * Every step is idempotent, so the procedure can be interrupted at any point and run again. It changes
  * nothing if a member lacks room, and never starts the cutover if the dry run fails. The result is clean only
  * if the audit is clean. The caller must ask the operator to confirm, and save a backup. Proof:
- * `test/layers/operations/EncryptEverything.test.ts`, `test/e2e/EncryptionEnable.test.ts`.
+ * `test/layers/procedures/EncryptEverything.test.ts`, `test/e2e/EncryptionEnable.test.ts`.
  */
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"

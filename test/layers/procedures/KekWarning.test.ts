@@ -8,7 +8,7 @@ import { AccessDenied } from "../../../src/domain/grants/Errors.ts"
 import { EncryptionAdmin, NodeName, runProcedure } from "../../../src/index.ts"
 import * as RpcClientSocket from "../../../src/layers/client/RpcClientSocket.ts"
 import * as UiEncryption from "../../../src/layers/http/UiEncryption.ts"
-import * as EncryptEverything from "../../../src/layers/operations/EncryptEverything.ts"
+import * as EncryptEverything from "../../../src/layers/procedures/EncryptEverything.ts"
 import * as CommandInProcess from "../../support/CommandInProcess.ts"
 import { servedNode, serving } from "../../support/ServedNode.ts"
 

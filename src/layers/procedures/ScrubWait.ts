@@ -2,7 +2,7 @@
  * Retries a request of a scrub while its obstacle can pass, and reports what the scrub waits for (SPEC §18).
  *
  * A wait continues for as long as the members' statuses show progress, up to an hour.
- * Proof: `test/layers/operations/RollingScrub.test.ts`.
+ * Proof: `test/layers/procedures/RollingScrub.test.ts`.
  */
 import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"

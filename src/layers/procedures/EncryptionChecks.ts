@@ -2,7 +2,7 @@
  * The checks around an encryption: which one refuses or warns for which kind of caller (SPEC §18).
  *
  * A caller decides when to check, and how to show a warning. The table decides everything else. Proof:
- * `test/layers/operations/EncryptionChecks.test.ts`, `test/layers/client/RestartFindings.test.ts`.
+ * `test/layers/procedures/EncryptionChecks.test.ts`, `test/layers/client/RestartFindings.test.ts`.
  */
 import * as Effect from "effect/Effect"
 import type * as Health from "../../domain/api/Health.ts"

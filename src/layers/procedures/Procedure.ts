@@ -3,7 +3,7 @@
  *
  * Events are plain data. A procedure continues only when its consumer asks for the next event, so if the
  * consumer stops at a `Step` event, that step never runs.
- * Proof: `test/layers/operations/Procedure.test.ts`.
+ * Proof: `test/layers/procedures/Procedure.test.ts`.
  */
 import type * as Cause from "effect/Cause"
 import * as Deferred from "effect/Deferred"

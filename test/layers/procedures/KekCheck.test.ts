@@ -18,7 +18,7 @@ import {
   runProcedure,
   Sealog
 } from "../../../src/index.ts"
-import * as KekCheck from "../../../src/layers/operations/KekCheck.ts"
+import * as KekCheck from "../../../src/layers/procedures/KekCheck.ts"
 import { isOfLoad } from "../../support/LoadWarnings.ts"
 import { temporaryDirectory } from "../../support/ProcessSealog.ts"
 

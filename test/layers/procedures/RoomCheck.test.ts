@@ -20,7 +20,7 @@ import {
   runProcedure,
   Sealog
 } from "../../../src/index.ts"
-import * as RoomCheck from "../../../src/layers/operations/RoomCheck.ts"
+import * as RoomCheck from "../../../src/layers/procedures/RoomCheck.ts"
 import { inTime } from "../../support/FrontedCluster.ts"
 import { kek } from "../../support/MemoryNode.ts"
 

@@ -6,8 +6,8 @@ import * as TestClock from "effect/testing/TestClock"
 import { NotLeader } from "../../../src/domain/engine/Errors.ts"
 import type { LogIndex, NodeName } from "../../../src/domain/Ids.ts"
 import { ScrubHeldUp, ScrubNotDone, ScrubTooEarly } from "../../../src/domain/scrub/Errors.ts"
-import type { Client } from "../../../src/layers/operations/ProcedureClient.ts"
-import * as RollingScrub from "../../../src/layers/operations/RollingScrub.ts"
+import type { Client } from "../../../src/layers/procedures/ProcedureClient.ts"
+import * as RollingScrub from "../../../src/layers/procedures/RollingScrub.ts"
 
 const [n1, n2] = ["n1", "n2"] as [NodeName, NodeName]
 const cutoverIndex = 5 as LogIndex

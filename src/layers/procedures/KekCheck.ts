@@ -2,7 +2,7 @@
  * Asks whether the first step of an encryption would accept every member and its KEK (SPEC §14).
  *
  * The leader makes the same checks in that step. A caller asks earlier if it is about to save a backup or to
- * raise the level. Proof: `test/layers/operations/KekCheck.test.ts`.
+ * raise the level. Proof: `test/layers/procedures/KekCheck.test.ts`.
  */
 import * as Effect from "effect/Effect"
 import { CapabilityCheckFailed } from "../../domain/capability/Errors.ts"

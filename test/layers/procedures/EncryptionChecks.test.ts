@@ -25,7 +25,7 @@ import { LogLines } from "../../support/LogLines.ts"
 import { memoryNode } from "../../support/MemoryNode.ts"
 import { ready } from "../../support/NodeCalls.ts"
 import { temporaryDirectory } from "../../support/ProcessSealog.ts"
-import { clientAt } from "./Program.ts"
+import { clientAt } from "../operations/Program.ts"
 
 const nodeName = NodeName.make("n1")
 const bytesMax = 2 ** 30

@@ -5,7 +5,7 @@ import * as Stream from "effect/Stream"
 import { ClusterOperations, encryptEverything, KvStore, runProcedure } from "../../../src/client.ts"
 import * as KekProviderNone from "../../../src/layers/encryption/KekProviderNone.ts"
 import { servedNode, servedNodeAt } from "../../support/ServedNode.ts"
-import { clientAt, nameOf, stopAt } from "./Program.ts"
+import { clientAt, nameOf, stopAt } from "../operations/Program.ts"
 
 const bytes = Buffer.from("written in plaintext")
 const put = Effect.flatMap(KvStore, (store) => store.put(bytes, bytes))

@@ -4,7 +4,7 @@
  *
  * The check changes nothing. A member that cannot be measured causes only a warning, because the steps
  * themselves decide whether they can run without it.
- * Proof: `test/layers/operations/RoomCheck.test.ts`.
+ * Proof: `test/layers/procedures/RoomCheck.test.ts`.
  */
 import * as Effect from "effect/Effect"
 import type { SurveyedNode } from "../../domain/api/AdminApi.ts"

@@ -2,8 +2,8 @@
 import { expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import { RequestDied } from "../../../src/domain/api/Errors.ts"
-import * as EncryptionAudit from "../../../src/layers/operations/EncryptionAudit.ts"
-import type { Client } from "../../../src/layers/operations/ProcedureClient.ts"
+import * as EncryptionAudit from "../../../src/layers/procedures/EncryptionAudit.ts"
+import type { Client } from "../../../src/layers/procedures/ProcedureClient.ts"
 
 it.effect(
   "an encryption audit fails and says that the node runs an earlier release if the node does not support the audit request",

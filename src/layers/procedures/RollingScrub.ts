@@ -3,7 +3,7 @@
  *
  * Two members never scrub at once, and the scrub succeeds only when every member is done. That includes
  * members that join meanwhile.
- * Proof: `test/layers/operations/RollingScrub.test.ts`, `test/e2e/Scrub.test.ts`.
+ * Proof: `test/layers/procedures/RollingScrub.test.ts`, `test/e2e/Scrub.test.ts`.
  */
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
