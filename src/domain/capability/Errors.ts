@@ -18,9 +18,7 @@ export class CapabilityCheckFailed extends ReadableError.WithSchema<CapabilityCh
       .map(({ nodeName, reason }) => `${nodeName}: ${sentenceOf(reason)}`)
       .join("; ")
     const outcome =
-      this.level === undefined
-        ? "nothing was proposed"
-        : `the cluster is at level ${this.level}, and releases without that level cannot open its data. The level did not rise further`
+      this.level === undefined ? "nothing was proposed" : `the cluster stays at level ${this.level}`
     return `${outcome}, because some nodes failed the capability check (${details}); fix these nodes and try again`
   }
 }

@@ -33,8 +33,8 @@ import * as PinTable from "../peer/PinTable.ts"
 /** The lowest level, which has the formats of the first release. */
 export const first = 1
 /**
- * The highest level that this release supports. New clusters start at this level, and `upgrade finish` raises
- * older clusters to it.
+ * The highest level that this release supports. New clusters start at this level, and older clusters raise
+ * themselves to it.
  */
 export const newest = 12
 /**

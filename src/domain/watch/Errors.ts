@@ -31,9 +31,7 @@ export class HistoryBytesOutOfRange extends ReadableError.WithSchema<HistoryByte
   }
 }
 
-/**
- * The request uses a format that earlier releases cannot read, so the cluster's level must be raised first.
- */
+/** The request needs a level that the cluster has not reached, because a member holds the level back. */
 export class UpgradeUnfinished extends ReadableError.WithSchema<UpgradeUnfinished>()(
   "UpgradeUnfinished",
   {
@@ -45,8 +43,8 @@ export class UpgradeUnfinished extends ReadableError.WithSchema<UpgradeUnfinishe
     if (this.expiry === "store")
       return "this KvStore cannot expire keys, because it has no method txnExpiring"
     if (this.expiry === "level") {
-      return "keys can expire only from level 12; upgrade every member, then run `sealog upgrade finish`, or `ClusterAdmin.raiseLevel` in a program"
+      return "keys can expire only from level 12, which the cluster reaches once every member is upgraded and running; `sealog upgrade finish` names the member that holds it back"
     }
-    return "not every member supports this feature yet; run `sealog upgrade finish` first"
+    return "not every member supports this feature yet; `sealog upgrade finish` names the member that holds it back"
   }
 }

@@ -12,6 +12,7 @@
  */
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
+import * as Schedule from "effect/Schedule"
 import * as Endpoint from "../../domain/Endpoint.ts"
 import * as Administration from "../../domain/members/Administration.ts"
 import { LeadershipTransferFailed } from "../../domain/members/Errors.ts"
@@ -26,7 +27,7 @@ import type { AppliedState } from "../../services/engine/AppliedState.ts"
 import { RaftEngine } from "../../services/engine/RaftEngine.ts"
 import type { Sidecar } from "../../services/engine/Sidecar.ts"
 import { ClientEndpoint } from "../../services/node/ClientEndpoint.ts"
-import type { NodeConfig } from "../../services/node/NodeConfig.ts"
+import { NodeConfig } from "../../services/node/NodeConfig.ts"
 import { Transport } from "../../services/peer/Transport.ts"
 import type { Coordinator } from "../../services/requests/Coordinator.ts"
 import * as LeadingTerm from "./LeadingTerm.ts"
@@ -50,7 +51,7 @@ const make = Effect.gen(function* () {
     promote,
     remove: (nodeName) => removeWith({ nodeName }),
     removeWith,
-    raiseLevel: (yield* NodeKeyWait.make).after((yield* LevelUpgrade.make)(yield* LevelLimit)),
+    raiseLevel: (yield* NodeKeyWait.make).after(yield* makeUntilRaised),
     transferLeadership: Effect.fnUntraced(function* (nodeName) {
       yield* leading
       const state = facts()
@@ -70,6 +71,18 @@ const make = Effect.gen(function* () {
       )
       return { id }
     })
+  })
+})
+
+/** The pause after a member has failed the check for the newest level. */
+const raisePauseMillis = 500
+
+/** Waits for the newest level. At the time-out, the error names the members that hold it back. */
+const makeUntilRaised = Effect.gen(function* () {
+  const { proposalTimeoutMillis } = yield* NodeConfig
+  return Effect.retry((yield* LevelUpgrade.make)(yield* LevelLimit), {
+    while: ({ _tag }) => _tag === "CapabilityCheckFailed",
+    schedule: Schedule.upTo(Schedule.spaced(raisePauseMillis), { duration: proposalTimeoutMillis })
   })
 })
 

@@ -1,6 +1,6 @@
 /**
- * `sealog upgrade finish`: the last step of a rolling upgrade. Afterwards, the cluster cannot return to an
- * earlier release (SPEC §15).
+ * `sealog upgrade finish`: waits until the cluster has raised itself to the newest level (SPEC §15).
+ *
  * Proof: `test/e2e/LevelLimit.test.ts`, `test/e2e/Upgrade.test.ts`.
  */
 
@@ -30,12 +30,12 @@ const finish = Command.make(
     const verb = result.wasAlreadyActive ? "was already" : "is now"
     yield* Output.answer({
       json: result,
-      text: `the cluster ${verb} at level ${result.level}; releases that do not support this level cannot open the cluster's data directories${KeyChangeNote.textOf(result.waitsFor)}`
+      text: `the cluster ${verb} at level ${result.level}${KeyChangeNote.textOf(result.waitsFor)}`
     })
   }, Effect.scoped)
 ).pipe(
   Command.withDescription(
-    "Enable new data formats, which earlier releases cannot read; run this once every member has the new release"
+    "Wait until the cluster has the newest data formats, or name the member that holds them back"
   )
 )
 

@@ -14,12 +14,13 @@ import type { SuccessOf } from "../../domain/api/Operations.ts"
 import { CapabilityCheckFailed } from "../../domain/capability/Errors.ts"
 import * as Verdict from "../../domain/capability/Verdict.ts"
 import type { MemberId, NodeName } from "../../domain/Ids.ts"
+import * as Level from "../../domain/level/Level.ts"
 import type * as RestartFindings from "../client/RestartFindings.ts"
 import * as EncryptionAudit from "./EncryptionAudit.ts"
 import * as EncryptionChecks from "./EncryptionChecks.ts"
 import * as KekCheck from "./KekCheck.ts"
 import * as Procedure from "./Procedure.ts"
-import { type Client, untilKnown } from "./ProcedureClient.ts"
+import { type Client, untilKnown, untilLevel } from "./ProcedureClient.ts"
 import * as RewriteWait from "./RewriteWait.ts"
 import * as RollingScrub from "./RollingScrub.ts"
 import * as RoomCheck from "./RoomCheck.ts"
@@ -80,7 +81,7 @@ export type Event = Procedure.Step<StepName> | StepDone | RewriteWait.Progress |
 /**
  * The errors of `encryptEverything`. Every step is idempotent, so fix the cause and run the procedure again.
  */
-export type Failure = Effect.Error<ReturnType<typeof encrypt>>
+export type Failure = Effect.Error<ReturnType<typeof encrypt | typeof untilLevel>>
 
 /**
  * The procedure of an operator. It fails if a member is down. A caller that has checked the room passes the
@@ -96,6 +97,7 @@ export const make = (
   Stream.unwrap(
     Effect.gen(function* () {
       const run = checked ?? EncryptionChecks.begin("operator", client)
+      yield* untilLevel(client, Level.sealedNames)
       if (run.room() === undefined) yield* run.check("room")
       const skipped = new Set(yield* untilKnown(client, completedSteps(client)))
       const procedure = Procedure.make((report: Procedure.Report<Event>) =>
@@ -114,24 +116,15 @@ const isChange = (event: Event | Procedure.Done<Result>): event is Procedure.Ste
 /**
  * The procedure of a program, which may run it at every start. If only the scrub and the audit are left, a
  * member that is down ends the scrub instead of failing it. The audit then names that member.
- *
- * `needed.reach` may raise the cluster to `needed.level`, which cannot be undone either. So it runs
- * `beforeRaise` first.
  */
-export const makeForProgram = <E = never>(
-  client: Client,
-  needed?: {
-    readonly level: number
-    readonly reach: (beforeRaise: Effect.Effect<unknown, Failure>) => Effect.Effect<void, E>
-  }
-): Procedure.Procedure<Result, Event, Failure | E> =>
+export const makeForProgram = (client: Client): Procedure.Procedure<Result, Event, Failure> =>
   Procedure.make(
     Effect.fnUntraced(function* (report: Procedure.Report<Event>) {
-      const run = EncryptionChecks.begin("program", client, needed?.level)
+      const run = EncryptionChecks.begin("program", client)
+      yield* untilLevel(client, Level.sealedNames)
       const check = (name: EncryptionChecks.Name) => Effect.flatMap(run.check(name), log)
       // Both wait for a member that is down, so they wait together.
       yield* Effect.all([check("room"), check("restart")], { concurrency: 2 })
-      if (needed !== undefined) yield* needed.reach(check("kek"))
       const { cutoverIndex, rewrite } = yield* untilKnown(client, client.encryptionStatus)
       const hasDataLeft = cutoverIndex === 0 || !hasEnded(rewrite)
       const warnAndReport: Procedure.Report<Event> = Effect.fnUntraced(function* (event) {

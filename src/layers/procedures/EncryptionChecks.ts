@@ -22,7 +22,6 @@ type Warnings = ReadonlyArray<string>
 /** What a run asks with, and its latest answers. */
 interface State {
   readonly client: Client
-  readonly level: number | undefined
   answers?: Health.Answers
   room?: RoomCheck.Room
 }
@@ -40,7 +39,7 @@ const table = {
   },
   kek: {
     operator: ({ client }) => KekCheck.run(client),
-    program: ({ client }) => Effect.as(KekCheck.requireSameKek(client), []),
+    program: leaveToLeader,
     commandStep: leaveToLeader,
     pageStep: leaveToLeader
   },
@@ -69,9 +68,8 @@ export interface Run<C extends Caller> {
   readonly room: () => RoomCheck.Room | undefined
 }
 
-/** `level` is the level to which the caller is about to raise the cluster. */
-export function begin<C extends Caller>(caller: C, client: Client, level?: number): Run<C> {
-  const state: State = { client: KekCheck.forOneRun(client), level }
+export function begin<C extends Caller>(caller: C, client: Client): Run<C> {
+  const state: State = { client: KekCheck.forOneRun(client) }
   const seen = new Set<string>()
   const unseen = (warnings: Warnings) =>
     warnings.filter((text) => !seen.has(text) && seen.add(text))
@@ -105,7 +103,7 @@ function leaveToLeader(): Effect.Effect<Warnings> {
 }
 
 function measure(state: State) {
-  return Effect.map(RoomCheck.measure(state.client, state.level), (room) => {
+  return Effect.map(RoomCheck.measure(state.client), (room) => {
     state.room = room
     return room
   })

@@ -1,12 +1,11 @@
 /**
  * Asks whether the first step of an encryption would accept every member and its KEK (SPEC §14).
  *
- * The leader makes the same checks in that step. A caller asks earlier if it is about to save a backup or to
- * raise the level. Proof: `test/layers/procedures/KekCheck.test.ts`.
+ * The leader makes the same checks in that step. A caller asks earlier if it is about to save a backup.
+ * Proof: `test/layers/procedures/KekCheck.test.ts`.
  */
 import * as Effect from "effect/Effect"
 import { CapabilityCheckFailed } from "../../domain/capability/Errors.ts"
-import type { KekUnavailable } from "../../domain/encryption/Errors.ts"
 import type { NodeName } from "../../domain/Ids.ts"
 import * as Connection from "../wire/Connection.ts"
 import * as UncheckedKeksHeader from "../wire/UncheckedKeksHeader.ts"
@@ -44,21 +43,6 @@ export const run = (client: Client) =>
       Connection.isUnknownRequest(failure) ? checkStatuses(client) : Effect.fail(failure)
     ),
     Effect.map(warningsOf)
-  )
-
-/**
- * Fails only if the KEK is unusable, or a member has or would load another KEK. The members of a program
- * start and encrypt at the same time, so any other finding may be gone when the leader checks.
- */
-export const requireSameKek = (
-  client: Client
-): Effect.Effect<void, CapabilityCheckFailed | KekUnavailable> =>
-  Effect.catch(Effect.asVoid(run(client)), (failure) =>
-    failure._tag === "KekUnavailable" ||
-    (failure._tag === "CapabilityCheckFailed" &&
-      failure.nodes.some(({ reason }) => reason._tag === "KeyNotHeld"))
-      ? Effect.fail(failure)
-      : Effect.void
   )
 
 /** Returns one warning if a member's KEK source was not checked. */

@@ -53,10 +53,10 @@ export type OverQuota = {
   readonly bytesMax: number
 }
 
-/** Measures all members at once. `level` is the level to which the caller is about to raise the cluster. */
-export const measure = Effect.fnUntraced(function* (client: Client, level?: number) {
+/** Measures all members at once. */
+export const measure = Effect.fnUntraced(function* (client: Client) {
   const nodes = yield* untilKnown(client, client.encryptionSurvey)
-  const answers = yield* Effect.forEach(nodes, (node) => ask(client, node, level), {
+  const answers = yield* Effect.forEach(nodes, (node) => ask(client, node), {
     concurrency: "unbounded"
   })
   const room: Room = {
@@ -171,9 +171,9 @@ type Answer = Omit<SuccessOf<"EncryptionRoom">, "reason"> & {
   readonly reason?: Unmeasured["reason"]
 }
 
-function ask(client: Client, { id, nodeName, status }: SurveyedNode, level: number | undefined) {
+function ask(client: Client, { id, nodeName, status }: SurveyedNode) {
   const unmeasured = (reason: Unmeasured["reason"]) => Effect.succeed<Answer>({ reason })
-  const request = client.call("EncryptionRoom", { memberId: id, ...(level && { level }) })
+  const request = client.call("EncryptionRoom", { memberId: id })
   const answer = untilKnown(client, request).pipe(
     Effect.catchTag("ScrubHeldUp", ({ nodes }) =>
       unmeasured(nodes[0]?.reason === "outdated" ? "outdated" : "silent")

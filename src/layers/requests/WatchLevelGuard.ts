@@ -2,9 +2,9 @@
  * Ensures that the cluster's level supports watches and leases (SPEC §15). A cluster that was upgraded from
  * an earlier release may still be below that level.
  *
- * If the level is too low, it is raised automatically when an operator or an embedding program uses a watch
- * or a lease. A client with an access file gets `UpgradeUnfinished` instead, because raising the level cannot
- * be undone.
+ * The leader's own raise needs every member. The call of an operator or an embedding program raises the level
+ * only as far as it needs, which can succeed while a member is down. A client with an access file gets
+ * `UpgradeUnfinished` instead, because each attempt holds the `AdminLock`.
  * Proof: `test/layers/requests/WatchLevelGuard.test.ts`.
  */
 import * as Effect from "effect/Effect"

@@ -163,9 +163,9 @@ export class ClusterAdmin extends Context.Service<
       ChangeFailure | Administration.RemoveRefusal
     >
     /**
-     * Raises the cluster's level (the version of its data formats) to the newest level of this release. Every
-     * member must support that level. This is irreversible: earlier releases refuse to open the data
-     * directories afterwards.
+     * Waits until the cluster has the newest level (the version of its data formats). The leader raises the
+     * level by itself once every member supports it. After `proposalTimeout`, `CapabilityCheckFailed` names
+     * the members that hold the level back.
      */
     readonly raiseLevel: Effect.Effect<
       {
