@@ -18,9 +18,10 @@ import * as RunningClock from "../runtime/RunningClock.ts"
 import * as LeadingTerm from "./LeadingTerm.ts"
 import * as LevelUpgrade from "./LevelUpgrade.ts"
 
-type Needs = AdminLock | AppliedState | CapabilityGate | Coordinator | RaftEngine
+type Needs = AdminLock | AppliedState | CapabilityGate | Coordinator | NodeConfig | RaftEngine
 
-const pauseMillis = 2_000
+/** The pause between two attempts: 2 s by default. */
+const pauseTicks = 20
 
 const attempt = Effect.gen(function* () {
   const engine = yield* RaftEngine
@@ -41,6 +42,7 @@ export const layer: Layer.Layer<never, never, Needs> = Layer.effectDiscard(
   Periodic.fork(
     "upgrade",
     Effect.gen(function* () {
+      const pauseMillis = pauseTicks * (yield* NodeConfig).tickMillis
       yield* (yield* RaftEngine).replayed
       while (yield* isDue) yield* Effect.andThen(Effect.sleep(pauseMillis), attempt)
     })
@@ -48,7 +50,7 @@ export const layer: Layer.Layer<never, never, Needs> = Layer.effectDiscard(
 )
 
 /** Raises a store that has a single member at once. Run it after the replay, and before the first call. */
-export const ifAlone: Effect.Effect<void, never, Needs | NodeConfig> = Effect.gen(function* () {
+export const ifAlone: Effect.Effect<void, never, Needs> = Effect.gen(function* () {
   if (!(yield* isDue) || (yield* AppliedState).members.byId.size > 1) return
   yield* RunningClock.timeoutOption(attempt, (yield* NodeConfig).proposalTimeoutMillis)
 })
