@@ -24,7 +24,15 @@ import type { LeftoverFiles } from "../../src/services/storage/LeftoverFiles.ts"
 import { RaftLogStore } from "../../src/services/storage/RaftLogStore.ts"
 import { StateStore } from "../../src/services/storage/StateStore.ts"
 import { Telemetry } from "../../src/services/telemetry/Telemetry.ts"
-import { cutOver, enableStorage, entriesOf, put, ready, text } from "../support/NodeCalls.ts"
+import {
+  cutOver,
+  enableStorage,
+  entriesOf,
+  levelEntryCount,
+  put,
+  ready,
+  text
+} from "../support/NodeCalls.ts"
 
 export type Services =
   | Audit
@@ -99,8 +107,8 @@ const filled = Effect.gen(function* () {
   return cutoverIndex
 })
 
-/** The plaintext entries that hold no user data: the keys, the storage envelope and the marker. */
-const keyEntryCount = 3
+/** The plaintext entries without user data: the levels, the keys, the storage envelope and the marker. */
+const keyEntryCount = levelEntryCount + 3
 
 /**
  * Returns what an audit must report for such a node. The entry counts come from a separate read of the log.
@@ -193,6 +201,7 @@ export function suite(name: string, make: () => AuditedNode): void {
             "entries",
             "values",
             "results",
+            "names",
             "logFile",
             "stateFile"
           ])
@@ -223,7 +232,7 @@ export function suite(name: string, make: () => AuditedNode): void {
         const clean = yield* auditedOfNew(begunAt)
         expect(clean.entries.clearCount).toBe(0)
         expect(clean).not.toHaveProperty("logMayKeep")
-        expect(clean).toMatchObject({ stateMayKeep: "lastClearUnknown" })
+        expect(clean, "the name of the key").toMatchObject({ stateMayKeep: "holdsClear" })
       }).pipe(Effect.provide(node.open()))
     })
 

@@ -29,7 +29,7 @@ export const layer = (directory: string) =>
     Layer.provideMerge(Layer.mergeAll(CsprngNode.layer, NodeConfigLive.layer())),
     Node.isolatedAs({ nodeName }),
     Layer.provide(KekProviderMemory.layer({ bytes: kekBytes() })),
-    // The node needs a pin to raise its level.
+    // Every level above the first needs a pin.
     Layer.provide(Layer.succeed(NodeIdentity, identityOf(1))),
     Layer.provide(Logger.layer([]))
   )

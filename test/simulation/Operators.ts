@@ -6,17 +6,17 @@ import type * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import type { KeyPurpose } from "../../src/domain/encryption/DataKey.ts"
+import * as Level from "../../src/domain/level/Level.ts"
 import * as ChangeKek from "../../src/layers/operations/ChangeKek.ts"
 import * as RetireDek from "../../src/layers/operations/RetireDek.ts"
 import * as Procedure from "../../src/layers/procedures/Procedure.ts"
 import type { Client } from "../../src/layers/procedures/ProcedureClient.ts"
-import { ClusterAdmin } from "../../src/services/administration/ClusterAdmin.ts"
 import { Cutover } from "../../src/services/cutover/Cutover.ts"
 import { EncryptionAdmin } from "../../src/services/encryption/EncryptionAdmin.ts"
 import { gateReasonsOf, tagOf } from "./ClusterCalls.ts"
 import type { Struck } from "./Findings.ts"
 import * as Keks from "./Keks.ts"
-import * as Program from "./Program.ts"
+import type * as Program from "./Program.ts"
 import type { World } from "./World.ts"
 
 const patienceMillis = 1_500
@@ -27,6 +27,7 @@ export class Operators {
   cutoverIndex = 0
   /** An index at or after the entry that gave the members their pins. */
   pinnedAt: number | undefined = undefined
+  hasNewestLevel = false
   private readonly world: World
 
   constructor(world: World) {
@@ -48,21 +49,19 @@ export class Operators {
     })
   }
 
-  /** Finishes an upgrade at a random time, in three runs out of four. */
-  get upgrader(): Effect.Effect<void> {
+  /** Follows the level, which the leader raises by itself. */
+  get levelWatcher(): Effect.Effect<void> {
     return Effect.gen({ self: this }, function* () {
-      const { cluster, findings, program, sim } = this.world
-      if (!Program.hasPins(program.seed)) return
-      yield* Effect.sleep(sim.numbers.below(program.pace.horizonMillis))
-      while (!this.world.isOver) {
+      const { cluster, findings, program } = this.world
+      for (; !this.world.isOver; yield* Effect.sleep(10)) {
         const name = cluster.readyLeader()
-        const raise = Effect.flatMap(ClusterAdmin, (admin) => admin.raiseLevel)
-        const answer = name === undefined ? "lost" : yield* this.world.call(name, raise)
-        if (name !== undefined && answer !== "lost" && Exit.isSuccess(answer)) {
-          this.pinnedAt = cluster.applier(name).position.index
-          return findings.reach("levelRaised")
-        }
-        yield* Effect.sleep(50)
+        if (name === undefined) continue
+        const { members, position } = cluster.applier(name)
+        if (members.level >= Level.memberPins) this.pinnedAt ??= position.index
+        if (members.level < Level.newest) continue
+        this.hasNewestLevel = true
+        if (program.upgrade !== undefined) findings.reach("levelRaised")
+        return
       }
     })
   }

@@ -4,6 +4,7 @@
  */
 
 import type { KeyPurpose } from "../../src/domain/encryption/DataKey.ts"
+import * as Level from "../../src/domain/level/Level.ts"
 import type { RebuildPolicy } from "../../src/services/integrity/RebuildPolicy.ts"
 import { type SeededNumbers, seededNumbers } from "../support/SeededNumbers.ts"
 import { type Step, steps } from "./CutoverSteps.ts"
@@ -128,6 +129,10 @@ export interface Program {
   readonly rebuild?: Partial<RebuildPolicy>
   /** Whether all nodes lose power at the moment when a new KEK is first installed. */
   readonly losesPowerAtNewKek?: boolean
+  /** If set, the cluster is founded at an older level. A founder holds it there until its upgrade. */
+  readonly upgrade?:
+    | { readonly level: number; readonly node: number; readonly atMillis: number }
+    | undefined
   /** Present in a run with operators. Its nodes have the shipped time limits, and change their node keys. */
   readonly founding?: {
     readonly level: number
@@ -300,8 +305,21 @@ function aimedOf(
   return [...aimed, ...longCrashes, ...fourth]
 }
 
-/** Returns whether an operator finishes an upgrade in this run, which gives the members their pins. */
-export const hasPins = (seed: number): boolean => seed % 4 !== 0
+/** One run in three begins at an older level, mostly the first. The draws use a separate random stream. */
+function upgradeOf({
+  founders,
+  pace,
+  seed
+}: Pick<Program, "founders" | "pace" | "seed">): Program["upgrade"] {
+  const numbers = seededNumbers(seed ^ 0x1e7e1)
+  if (numbers.below(3) > 0) return undefined
+  const older = Level.between(Level.first, Level.newest - 1)
+  return {
+    level: numbers.below(3) === 0 ? oneOf(numbers, older) : Level.first,
+    node: 1 + numbers.below(founders),
+    atMillis: numbers.below(pace.horizonMillis)
+  }
+}
 
 /**
  * Adds a `removedUnseen` fault to two in three `safety` runs. It uses a separate random stream, so the seed's
@@ -316,8 +334,7 @@ function removedUnseenOf({
   const numbers = seededNumbers(seed ^ 0x4e3e)
   if (mode === "liveness" || numbers.below(3) === 0) return []
   const longCrashes = 1 + numbers.below(founders)
-  // Without pins, members accept any newcomer.
-  const isNewcomer = hasPins(seed) && numbers.below(4) > 0
+  const isNewcomer = numbers.below(4) > 0
   const fault = { kind: "removedUnseen", away: longCrashes, isNewcomer } as const
   return [{ atMillis: numbers.below(pace.horizonMillis), fault }]
 }
@@ -345,7 +362,7 @@ export function drawn(seed: number, founders: number): Program {
     mode,
     pace,
     faults: [...faults, ...aimed, ...removed].toSorted((a, b) => a.atMillis - b.atMillis),
-    // Runs without an upgrade have no sealed files, so some runs with an upgrade are copied too.
+    upgrade: upgradeOf({ founders, pace, seed }),
     isCopied: seed % 4 === 0 || seed % 8 === 2
   }
 }

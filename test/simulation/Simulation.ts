@@ -201,7 +201,7 @@ const run = (
         ? [watchers.pauser]
         : [...leases.all, ...new LockHolders(world, { lockStore }).all]),
       operators.operator,
-      operators.upgrader,
+      operators.levelWatcher,
       operators.keyKeeper,
       Impostor.speaks(world, operators)
     ]
@@ -216,8 +216,12 @@ const run = (
     yield* heal(world, healed())
     world.watch.barriers.works()
     yield* clients.progress
-    // A member that stays down keeps the gate closed. If all members recover, the cutover must succeed.
-    if (mode === "safety") yield* world.until(() => operators.cutoverIndex !== 0, "a cutover")
+    // A member that stays down keeps the gate closed. If all members recover, the cutover and the raise must
+    // succeed.
+    if (mode === "safety") {
+      yield* world.until(() => operators.cutoverIndex !== 0, "a cutover")
+      yield* world.until(() => operators.hasNewestLevel, "the newest level")
+    }
     yield* world.until(() => !nemesis.isRemoving, "the end of a removal")
     world.isOver = true
     yield* Fiber.joinAll(fibres)

@@ -14,7 +14,6 @@ import * as Level from "../../src/domain/level/Level.ts"
 import * as EntryRecord from "../../src/domain/log/EntryRecord.ts"
 import type { LogReader } from "../../src/domain/raft/LogReader.ts"
 import * as Raft from "../../src/domain/raft/Raft.ts"
-import { LevelLimit } from "../../src/services/administration/LevelLimit.ts"
 import { BeginsSealed } from "../../src/services/admission/BeginsSealed.ts"
 import { Cutover } from "../../src/services/cutover/Cutover.ts"
 import { QuiescenceBarrier } from "../../src/services/cutover/QuiescenceBarrier.ts"
@@ -26,6 +25,7 @@ import { Findings } from "./Findings.ts"
 import { GateKeepsOut } from "./invariants/GateKeepsOut.ts"
 import { NoFalseAlarm } from "./invariants/NoFalseAlarm.ts"
 import * as Keks from "./Keks.ts"
+import * as OlderRelease from "./OlderRelease.ts"
 import * as OldFiles from "./OldFiles.ts"
 import type { Planted } from "./Planted.ts"
 import type { Program } from "./Program.ts"
@@ -111,7 +111,8 @@ export class World {
         ...planted.settings
       },
       rebuild: program.rebuild,
-      level: program.founding?.level,
+      level: levelOf(program),
+      levelLimit: program.founding?.levelLimit ?? Level.newest,
       keyFileOf: program.founding && ((name) => this.disk(name).keyFile()),
       above: (name) => this.rpc.layerOf(name),
       makeDisk: (name) => this.disk(name),
@@ -119,6 +120,7 @@ export class World {
       kekOf: (name) => Keks.providerOf(this.node(name), this.disk(name)),
       swaps: (name) => [
         ...(program.founding ? OldFiles.swaps(this.disk(name), sim) : []),
+        ...OlderRelease.swaps(program, sim, name),
         ...planted.swaps(name),
         ...this.watch.steps.swaps(name),
         ...this.gate.swaps(name),
@@ -188,7 +190,7 @@ export class World {
     node.mayHalt = this.disk(name).isDamaged || node.kek !== "right"
     const makeCore: MakeCore = (coreOptions) => {
       const { messageBytesMax, preVote } = this.program.pace
-      const log = withWholeFounding(coreOptions.log, this.program.founders)
+      const log = withWholeFounding(coreOptions.log, foundingCountOf(this.program))
       const options = { ...coreOptions, log, messageBytesMax, preVote }
       const raft = this.planted.makeCore({
         options,
@@ -215,13 +217,11 @@ export class World {
       }
       return raft
     }
-    const { isSealed = false, levelLimit = Level.newest } = this.program.founding ?? {}
     const starting = this.cluster
       .start(name)
       .pipe(
         Effect.provideService(RaftCore, makeCore),
-        Effect.provideService(BeginsSealed, isSealed),
-        Effect.provideService(LevelLimit, levelLimit),
+        Effect.provideService(BeginsSealed, this.program.founding?.isSealed ?? false),
         Effect.provideService(References.MinimumLogLevel, "None")
       )
     node.opening = node.processor.fork(starting)
@@ -441,14 +441,20 @@ export class World {
   }
 }
 
+const levelOf = ({ founding, upgrade }: Program) => (founding ?? upgrade)?.level ?? Level.newest
+
+/** One entry for each founder and for each level above the first, and three that begin the encryption. */
+const foundingCountOf = (program: Program) =>
+  program.founders + levelOf(program) - Level.first + (program.founding?.isSealed ? 3 : 0)
+
 /**
  * Makes the first append carry all founding entries, as on a real node, whatever the size limit (SPEC §3).
  */
-const withWholeFounding = (log: LogReader, founders: number): LogReader => ({
+const withWholeFounding = (log: LogReader, count: number): LogReader => ({
   ...log,
   entries: (from, until, bytesMax) => {
     const entries = log.entries(from, until, bytesMax)
-    const foundingEnd = Math.min(until, founders + 1) as LogIndex
+    const foundingEnd = Math.min(until, count + 1) as LogIndex
     return from === 1 && entries.length < foundingEnd - from
       ? log.entries(from, foundingEnd, Number.POSITIVE_INFINITY)
       : entries

@@ -8,7 +8,6 @@ import * as JoinSecret from "../../src/domain/peer/JoinSecret.ts"
 import * as NodeKey from "../../src/domain/peer/NodeKey.ts"
 import * as AccessAdminLive from "../../src/layers/administration/AccessAdminLive.ts"
 import { AccessAdmin } from "../../src/services/administration/AccessAdmin.ts"
-import { ClusterAdmin } from "../../src/services/administration/ClusterAdmin.ts"
 import { RaftEngine } from "../../src/services/engine/RaftEngine.ts"
 import { enableStorage } from "./NodeCalls.ts"
 import { servedNode, serving } from "./ServedNode.ts"
@@ -16,7 +15,6 @@ import { servedNode, serving } from "./ServedNode.ts"
 export const behindNode = Effect.gen(function* () {
   const { address: current, node } = yield* servedNode
   yield* Effect.provideContext(enableStorage, node)
-  yield* Context.get(node, ClusterAdmin).raiseLevel
   const admin = Context.get(node, AccessAdmin)
   const { key, text: secret } = JoinSecret.make(Buffer.alloc(32, 7))
   const pin = NodeKey.pinOf(key)

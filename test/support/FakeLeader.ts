@@ -19,6 +19,7 @@ import type {
   Pin,
   Term
 } from "../../src/domain/Ids.ts"
+import * as Level from "../../src/domain/level/Level.ts"
 import { PeerNotEncryptionCapable } from "../../src/domain/members/Errors.ts"
 import type { Member } from "../../src/domain/members/Member.ts"
 import * as Members from "../../src/domain/members/Members.ts"
@@ -93,6 +94,10 @@ export class FakeLeader {
   announceLeadership: () => void = () => {}
   transferred: Array<number> = []
   transferRefusal: TransferFailed | undefined
+
+  constructor() {
+    this.raise(Level.newest)
+  }
 
   /** Sets the cluster's level, and gives each member a pin. */
   raise(level: number) {

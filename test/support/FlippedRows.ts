@@ -4,7 +4,6 @@ import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import { expect } from "vitest"
 import type { Table } from "../../src/domain/state/StateTransaction.ts"
-import { LevelLimit } from "../../src/services/administration/LevelLimit.ts"
 import { DamageMark } from "../../src/services/integrity/DamageMark.ts"
 import { Watch } from "../../src/services/requests/Watch.ts"
 import { StateStore } from "../../src/services/storage/StateStore.ts"
@@ -33,7 +32,7 @@ export const flip = Effect.fnUntraced(function* (table: Table, name: string, off
  * upper case. Marks are only recorded in `marks`, so that no member stops to rebuild.
  */
 export const encrypted = Effect.fnUntraced(function* (level: number) {
-  const fronted = yield* Effect.provideService(elected({ level }), LevelLimit, level)
+  const fronted = yield* elected({ level })
   const { at, cluster, leader } = fronted
   expect(cluster.applier(leader).members.level).toBe(level)
   yield* inTime(at(leader, Effect.andThen(enableStorage, cutOver)))

@@ -14,8 +14,10 @@ import * as LogEnvironmentMemory from "../../src/layers/storage/LogEnvironmentMe
 import type { MemoryDisk } from "../../src/layers/storage/MemoryDisk.ts"
 import * as StateStoreMemory from "../../src/layers/storage/StateStoreMemory.ts"
 import type { NodeSettings } from "../../src/services/node/NodeConfig.ts"
+import { NodeIdentity } from "../../src/services/storage/NodeIdentity.ts"
 import { RaftLogStore } from "../../src/services/storage/RaftLogStore.ts"
 import { csprng, kek } from "./MemoryNode.ts"
+import { identityOf } from "./NodeIdentities.ts"
 
 export class Gate {
   private readonly latch = Latch.makeUnsafe(true)
@@ -82,6 +84,7 @@ export const gatedNode = (options: {
     Layer.provide(kek()),
     Layer.provideMerge(csprng(1)),
     Layer.provideMerge(NodeConfigLive.layer(options.settings)),
+    Layer.provide(Layer.succeed(NodeIdentity, identityOf(1))),
     Layer.provide(Logger.layer([]))
   )
 }

@@ -1,4 +1,5 @@
 /** A node on a memory disk with a fixed KEK, a seeded CSPRNG and fixed settings. */
+
 import * as Layer from "effect/Layer"
 import * as Logger from "effect/Logger"
 import type { NodeName } from "../../src/domain/Ids.ts"
@@ -12,6 +13,7 @@ import * as NodeParts from "../../src/layers/node/NodeParts.ts"
 import * as TransportNone from "../../src/layers/peer/TransportNone.ts"
 import type { MemoryDisk } from "../../src/layers/storage/MemoryDisk.ts"
 import * as NodeIdentityMemory from "../../src/layers/storage/NodeIdentityMemory.ts"
+import { LevelLimit } from "../../src/services/administration/LevelLimit.ts"
 import type { KekProvider } from "../../src/services/encryption/KekProvider.ts"
 import { Csprng } from "../../src/services/node/Csprng.ts"
 import type { NodeSettings } from "../../src/services/node/NodeConfig.ts"
@@ -34,12 +36,18 @@ export const kekValue = 7
 /** Provides a KEK of 32 identical bytes. */
 export const kek = (value = kekValue) => KekProviderMemory.layer({ bytes: Buffer.alloc(32, value) })
 
+/** Founds a node at an older level, and keeps the node from raising itself. */
+export const heldAt = (level: number | undefined): Layer.Layer<never> =>
+  level === undefined ? Layer.empty : Layer.succeed(LevelLimit, level)
+
 export interface MemoryNodeOptions {
   readonly disk: MemoryDisk
   readonly seed?: number
   readonly nodeName?: string
   readonly kek?: Layer.Layer<KekProvider>
   readonly settings?: Partial<NodeSettings>
+  /** An older level at which the node begins and stays. By default it has the newest level. */
+  readonly level?: number | undefined
   /** Receive the node's log lines. By default the lines are discarded. */
   readonly loggers?: ReadonlyArray<Logger.Logger<unknown, unknown>>
 }
@@ -65,17 +73,20 @@ export const memoryNode = (options: MemoryNodeOptions) =>
     Layer.provide(options.kek ?? kek()),
     Layer.provideMerge(csprng(options.seed ?? 1)),
     Layer.provideMerge(NodeConfigLive.layer(options.settings)),
+    Layer.provideMerge(heldAt(options.level)),
     Layer.provide(Logger.layer(options.loggers ?? []))
   )
 
 /** A node for a custom state machine, which the caller must provide. */
-export const replicaNode = ({ disk, ...options }: MemoryNodeOptions) =>
-  Node.replica({ nodeName: (options.nodeName ?? "n1") as NodeName }).pipe(
+export const replicaNode = ({ disk, nodeName = "n1", ...options }: MemoryNodeOptions) =>
+  Node.replica({ nodeName: nodeName as NodeName }).pipe(
     Layer.provideMerge(
       Layer.mergeAll(NodeMemory.stores({ disk }), TransportNone.layer, AdmissionAlone.layer())
     ),
+    Layer.provide(NodeIdentityMemory.layer({ nodeName: nodeName as NodeName })),
     Layer.provide(options.kek ?? kek()),
     Layer.provideMerge(csprng(options.seed ?? 1)),
     Layer.provideMerge(NodeConfigLive.layer(options.settings)),
+    Layer.provideMerge(heldAt(options.level)),
     Layer.provide(Logger.layer(options.loggers ?? []))
   )

@@ -1,12 +1,18 @@
 /** Shorthands for the service calls that tests make on a node. */
+
 import * as Effect from "effect/Effect"
 import type { LogIndex } from "../../src/domain/Ids.ts"
+import * as Level from "../../src/domain/level/Level.ts"
+import * as LevelUpgrade from "../../src/layers/administration/LevelUpgrade.ts"
 import { Cutover } from "../../src/services/cutover/Cutover.ts"
 import { EncryptionAdmin } from "../../src/services/encryption/EncryptionAdmin.ts"
 import { RaftEngine } from "../../src/services/engine/RaftEngine.ts"
 import { Coordinator } from "../../src/services/requests/Coordinator.ts"
 import { KvStore } from "../../src/services/requests/KvStore.ts"
 import { RaftLogStore } from "../../src/services/storage/RaftLogStore.ts"
+
+/** A new log has one founding entry for each level above the first. */
+export const levelEntryCount = Level.newest - Level.first
 
 export const text = (value: string) => Buffer.from(value)
 
@@ -20,6 +26,8 @@ export const get = (key: string, options?: { readonly stale?: boolean }) =>
 
 export const enableStorage = Effect.flatMap(EncryptionAdmin, (admin) => admin.enableStorageEnvelope)
 export const cutOver = Effect.flatMap(Cutover, (cutover) => cutover.enableRaftEnvelope)
+/** Raises a node that has stayed at an older level, so that the test chooses the moment. */
+export const raiseLevel = Effect.flatMap(LevelUpgrade.make, (raiseTo) => raiseTo(Level.newest))
 export const status = Effect.map(EncryptionAdmin, (admin) => admin.status())
 /** Proposes an administrative command in the leader's current term. */
 export const administer = (body: Uint8Array) =>

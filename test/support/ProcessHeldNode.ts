@@ -18,8 +18,10 @@ import * as NodeConfigLive from "../../src/layers/node/NodeConfigLive.ts"
 import * as TransportNone from "../../src/layers/peer/TransportNone.ts"
 import * as RpcServerSocket from "../../src/layers/rpc/ServerSocket.ts"
 import { RaftEngine } from "../../src/services/engine/RaftEngine.ts"
+import { NodeIdentity } from "../../src/services/storage/NodeIdentity.ts"
 import { RaftLogStore } from "../../src/services/storage/RaftLogStore.ts"
 import { Gate } from "./GatedLog.ts"
+import { identityOf } from "./NodeIdentities.ts"
 import { isMarker } from "./StagedNode.ts"
 
 /** Returns the value of a flag on the `serve` command line. */
@@ -45,6 +47,7 @@ const node = Node.replicaKv({ nodeName: argument("--name") as NodeName }).pipe(
   Layer.provideMerge(stores),
   Layer.provideMerge(Layer.mergeAll(CsprngNode.layer, NodeConfigLive.layer())),
   Layer.provide(KekProviderFile.layer({ path: argument("--kek-file") })),
+  Layer.provide(Layer.succeed(NodeIdentity, identityOf(1))),
   Layer.provide(Logger.layer([]))
 )
 

@@ -21,9 +21,11 @@ import type { MemoryDisk } from "../../src/layers/storage/MemoryDisk.ts"
 import * as StateStoreMemory from "../../src/layers/storage/StateStoreMemory.ts"
 import { CapabilityGate } from "../../src/services/encryption/CapabilityGate.ts"
 import type { NodeSettings } from "../../src/services/node/NodeConfig.ts"
+import { NodeIdentity } from "../../src/services/storage/NodeIdentity.ts"
 import { RaftLogStore } from "../../src/services/storage/RaftLogStore.ts"
 import { Gate } from "./GatedLog.ts"
 import { csprng, kek } from "./MemoryNode.ts"
+import { identityOf } from "./NodeIdentities.ts"
 
 export class Holds {
   /** Pauses the preflight before it checks the members. */
@@ -96,6 +98,7 @@ export const stagedNode = ({ disk, holds, seed = 1, settings }: StagedNodeOption
       )
     ),
     Layer.provide(kek()),
+    Layer.provide(Layer.succeed(NodeIdentity, identityOf(1))),
     Layer.provide(Logger.layer([]))
   )
 }

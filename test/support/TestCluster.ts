@@ -34,7 +34,7 @@ import { RaftEngine } from "../../src/services/engine/RaftEngine.ts"
 import { defaultPolicy, RebuildPolicy } from "../../src/services/integrity/RebuildPolicy.ts"
 import type { NodeSettings } from "../../src/services/node/NodeConfig.ts"
 import { NodeIdentity } from "../../src/services/storage/NodeIdentity.ts"
-import { csprng, kek, replicaKvOver } from "./MemoryNode.ts"
+import { csprng, heldAt, kek, replicaKvOver } from "./MemoryNode.ts"
 import { identityOf } from "./NodeIdentities.ts"
 import { type Swap, SwappedLayers } from "./SwappedLayers.ts"
 
@@ -56,8 +56,10 @@ export interface TestClusterOptions {
   readonly swaps?: (name: string) => ReadonlyArray<Swap>
   /** Gives a node a key that can change. By default a node has a fixed key. */
   readonly keyFileOf?: ((name: string) => NodeIdentityFile.KeyFile) | undefined
-  /** The level at which the cluster is founded. By default the members begin without pins. */
+  /** An older level at which the cluster is founded. By default it begins at the newest level. */
   readonly level?: number | undefined
+  /** The level to which the cluster raises itself. By default it stays at `level`. */
+  readonly levelLimit?: number | undefined
   /** If set, a node rebuilds a damaged state when it starts. */
   readonly rebuild?: Partial<RebuildPolicy> | undefined
   /** Returns by how much a node's wall clock is ahead now. */
@@ -119,6 +121,7 @@ const nodeLayer = (cluster: TestCluster, name: string, seed: number) =>
     Layer.provideMerge(csprng(seed)),
     Layer.provideMerge(NodeConfigLive.layer(cluster.options.settings)),
     Layer.provide(Layer.succeed(RebuildPolicy, { ...defaultPolicy, ...cluster.options.rebuild })),
+    Layer.provideMerge(heldAt(cluster.options.levelLimit ?? cluster.options.level)),
     Layer.provide(shiftedClock(name, cluster.options)),
     Layer.provide(Logger.layer(cluster.options.loggers ?? []))
   )
@@ -286,14 +289,11 @@ export class TestCluster {
 
   /** Returns the member record that a membership change would use to add this node. */
   described(name: string, id: MemberId): Member {
-    return { id, ...this.introduced.get(name)!, address: addressOf(id) }
+    return { id, ...this.introduced.get(name)!, address: addressOf(id), pin: this.pins.get(name) }
   }
 
   private founding(): ReadonlyArray<Member> {
-    return this.options.founders.map((name, at) => {
-      const member = this.described(name, (at + 1) as MemberId)
-      return this.options.level === undefined ? member : { ...member, pin: this.pins.get(name) }
-    })
+    return this.options.founders.map((name, at) => this.described(name, (at + 1) as MemberId))
   }
 
   private knownMembers(): ReadonlyArray<Member> {

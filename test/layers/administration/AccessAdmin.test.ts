@@ -1,4 +1,5 @@
 /** SPEC §21: the leader grants and revokes access, and the cluster's fingerprint stays the same. */
+
 import { mkdtempSync, rmSync } from "node:fs"
 import { tmpdir } from "node:os"
 import { join } from "node:path"
@@ -8,6 +9,7 @@ import * as Layer from "effect/Layer"
 import * as Logger from "effect/Logger"
 import type { Grant } from "../../../src/domain/grants/Access.ts"
 import { type KeyId, NodeName, type Pin } from "../../../src/domain/Ids.ts"
+import * as Level from "../../../src/domain/level/Level.ts"
 import * as NodeKey from "../../../src/domain/peer/NodeKey.ts"
 import * as AdmissionAlone from "../../../src/layers/admission/AdmissionAlone.ts"
 import * as Node from "../../../src/layers/node/Node.ts"
@@ -83,7 +85,7 @@ it.live(
         const admin = yield* AccessAdmin
         expect([...admin.current().keys()]).toEqual(["app", "second"])
         expect((yield* add(grantOf("third"))).fingerprint).toBe(fingerprint)
-        const remaining = { clientCount: 2, isClosed: false }
+        const remaining = { clientCount: 2, isClosed: true }
         expect(yield* admin.remove("app")).toEqual({
           ...{ ...remaining, wasAlready: false },
           ...{ leaseCount: 0, leasedKeyCount: 0 }
@@ -212,7 +214,9 @@ it.effect(
       expect(yield* Effect.flip((yield* KeyRetirement).retire(replacedKeyId))).toMatchObject({
         places: [{ clients: ["app"], isUnrecorded: true }]
       })
-    }).pipe(Effect.provide(memoryNode({ disk: new MemoryDisk() })))
+    }).pipe(
+      Effect.provide(memoryNode({ disk: new MemoryDisk(), level: Level.fingerprintTracking - 1 }))
+    )
 )
 
 it.effect(

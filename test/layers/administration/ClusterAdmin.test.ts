@@ -94,8 +94,12 @@ describe("a leader that handles membership requests", () => {
           yield* admin.promote(name(3))
           yield* TestClock.adjust(100)
           const added = yield* Fiber.join(adding)
-          assert.deepStrictEqual(added, { id: 3 as MemberId, role: "voter", wasAlready: true })
-          assert.strictEqual(leader.changes, 2)
+          assert.deepStrictEqual(added, { id: 3 as MemberId, role: "voter", wasAlready: false })
+          assert.strictEqual(
+            leader.changes,
+            3,
+            "added, marked as a future voter, and promoted once"
+          )
         })
       )
   )

@@ -98,7 +98,7 @@ it.effect(
       refused.meanwhile = () => {
         refused.isAble = refused.members.level === 1
       }
-      expect((yield* Effect.flip(refused.raised)).message).toMatch(/^the cluster is at level 2,/)
+      expect((yield* Effect.flip(refused.raised)).message).toMatch(/^the cluster stays at level 2,/)
       const deposed = new Leader()
       deposed.meanwhile = () => {
         deposed.intake = { _tag: "Shut", reason: new LeaderNotReady({ awaits: "noop" }) }

@@ -1,4 +1,5 @@
 /** Which file `sealog access add` leaves, and what the commands say of an edited or outdated file. */
+
 import { existsSync, readFileSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
 import { assert, expect, it } from "@effect/vitest"
@@ -7,10 +8,11 @@ import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import { connect } from "../../../src/client.ts"
 import type { Pin } from "../../../src/domain/Ids.ts"
+import * as Level from "../../../src/domain/level/Level.ts"
 import { AccessAdmin } from "../../../src/services/administration/AccessAdmin.ts"
 import * as CommandInProcess from "../../support/CommandInProcess.ts"
 import * as Process from "../../support/ProcessSealog.ts"
-import { servedNode, serving } from "../../support/ServedNode.ts"
+import { servedNode, servedNodeAt, serving } from "../../support/ServedNode.ts"
 import { proxy } from "../../support/StubNode.ts"
 
 it.live(
@@ -18,7 +20,7 @@ it.live(
   () =>
     Effect.gen(function* () {
       const directory = yield* Process.temporaryDirectory
-      const { address } = yield* servedNode
+      const { address } = yield* servedNodeAt({ level: Level.fingerprintTracking - 1 })
       const run = Effect.fnUntraced(function* (...line: ReadonlyArray<string>) {
         const ended = yield* Process.sealog(...line)
         assert.strictEqual(ended.code, 0, ended.stderr)

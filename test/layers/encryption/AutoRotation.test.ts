@@ -5,12 +5,9 @@ import * as Effect from "effect/Effect"
 import * as TestClock from "effect/testing/TestClock"
 import * as Level from "../../../src/domain/level/Level.ts"
 import { MemoryDisk } from "../../../src/layers/storage/MemoryDisk.ts"
-import { ClusterAdmin } from "../../../src/services/administration/ClusterAdmin.ts"
-import { LevelLimit } from "../../../src/services/administration/LevelLimit.ts"
-import { EncryptionAdmin } from "../../../src/services/encryption/EncryptionAdmin.ts"
 import { LogLines } from "../../support/LogLines.ts"
 import { memoryNode } from "../../support/MemoryNode.ts"
-import { enableStorage, put, ready, status } from "../../support/NodeCalls.ts"
+import { enableStorage, put, raiseLevel, ready, status } from "../../support/NodeCalls.ts"
 
 const activeStorage = Effect.map(
   status,
@@ -23,9 +20,6 @@ it.effect(
     Effect.gen(function* () {
       yield* ready
       yield* enableStorage
-      // A rewrite raises the cluster to the level that counts seals. It finishes quickly.
-      yield* Effect.flatMap(EncryptionAdmin, ({ rewrite }) => rewrite)
-      yield* TestClock.adjust("5 seconds")
       const before = yield* activeStorage
       for (let at = before.sealCount!; at < 19; at++) yield* put(`k${at}`, "v")
       yield* TestClock.adjust("1 minute")
@@ -51,8 +45,8 @@ it.effect(
       expect(before.createdMillis, "below the level that knows it").toBeUndefined()
       yield* TestClock.adjust("3 minutes")
       const warnings = lines.all.filter(({ level }) => level === "Warn")
-      expect(warnings, "once, not each time that it looks").toHaveLength(1)
-      yield* (yield* ClusterAdmin).raiseLevel
+      expect(warnings, "the operator has nothing to do").toEqual([])
+      yield* raiseLevel
       const raisedMillis = yield* Clock.currentTimeMillis
       yield* TestClock.adjust("1 minute")
       const { createdMillis } = yield* activeStorage
@@ -68,8 +62,9 @@ it.effect(
       yield* TestClock.adjust("7 minutes")
       expect((yield* status).keys, "both purposes, once").toHaveLength(4)
     }).pipe(
-      Effect.provide(memoryNode({ disk, settings, loggers: [lines.logger] })),
-      Effect.provideService(LevelLimit, Level.datedKeys)
+      Effect.provide(
+        memoryNode({ disk, settings, loggers: [lines.logger], level: Level.datedKeys - 1 })
+      )
     )
   }
 )

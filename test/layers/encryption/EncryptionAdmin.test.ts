@@ -19,6 +19,7 @@ import {
   cutOver,
   enableStorage,
   entriesOf,
+  levelEntryCount,
   put,
   ready,
   status
@@ -26,10 +27,11 @@ import {
 
 const sealingReady = Effect.flatMap(RaftEngine, (engine) => engine.sealingReady)
 
-/** Returns the payloads of a plaintext log, in order. */
+/** Returns the payloads of a plaintext log after its founding, in order. */
 const payloadsOf = Effect.map(entriesOf, (entries) =>
   entries
     .filter(({ kind }) => kind === "normal")
+    .slice(levelEntryCount)
     .map(({ data }) => Result.getOrThrow(Payload.decode(ProposalEnvelope.bodyOf(data)!)))
 )
 
@@ -156,7 +158,7 @@ describe("the encryption status (SPEC §2)", () => {
         nodeName: "n1",
         memberId: 1,
         incarnation,
-        appliedIndex: 2,
+        appliedIndex: levelEntryCount + 2,
         phase: 0,
         hasKek: true,
         keys: [],
@@ -177,13 +179,16 @@ describe("the encryption status (SPEC §2)", () => {
         yield* sealingReady
         const { position, sidecar } = yield* Applier
         const { active } = sidecar
-        const bootstrap = (yield* entriesOf).find(({ kind }) => kind === "normal")!
+        const bootstrap = (yield* entriesOf).filter(({ kind }) => kind === "normal")[
+          levelEntryCount
+        ]!
         const keyOf = (purpose: "storage" | "raft", appliedIndex: number) => ({
           id: active[purpose],
           purpose,
           isActive: true,
           createdIndex: bootstrap.index,
-          ageEntries: appliedIndex - bootstrap.index
+          ageEntries: appliedIndex - bootstrap.index,
+          sealCount: 0
         })
         const keysAt = (appliedIndex: number) =>
           [keyOf("storage", appliedIndex), keyOf("raft", appliedIndex)].sort((a, b) => a.id - b.id)

@@ -25,6 +25,7 @@ import {
   enableStorage,
   entriesOf,
   get,
+  levelEntryCount,
   put,
   ready,
   status,
@@ -36,6 +37,7 @@ const sealingReady = Effect.flatMap(RaftEngine, (engine) => engine.sealingReady)
 const readIndex = Effect.flatMap(RaftEngine, (engine) => engine.readIndex)
 const engineStatus = Effect.map(RaftEngine, (engine) => engine.status())
 const kinds = Effect.map(entriesOf, (entries) => entries.map(({ kind }) => kind))
+const founding = ["membership", ...Array<string>(levelEntryCount).fill("normal")]
 
 const registrations = Effect.map(entriesOf, (entries) =>
   entries
@@ -88,7 +90,7 @@ describe("a node's registration as a writer of encrypted log entries (SPEC §6)"
           yield* ready
           yield* enableStorage
           yield* sealingReady
-          expect(yield* kinds).toEqual(["membership", "noop", "normal", "registration", "normal"])
+          expect(yield* kinds).toEqual([...founding, "noop", "normal", "registration", "normal"])
         }).pipe(Effect.provide(memoryNode({ disk })))
         for (const boot of [2, 3, 4]) {
           yield* Effect.gen(function* () {
@@ -307,12 +309,14 @@ describe("while a write to the log is pending (SPEC §9)", () => {
       yield* gate.reached
       yield* settled
       expect(engine.intake()).toMatchObject({ _tag: "Shut" })
-      expect([...disk.entries.keys()], "the founding alone").toEqual([1])
+      expect([...disk.entries.keys()], "the founding alone").toEqual(
+        founding.map((_, at) => at + 1)
+      )
       expect(yield* Effect.flip(put("a", "1"))).toMatchObject({ _tag: expect.any(String) })
       gate.open()
       yield* ready
-      expect(yield* kinds).toEqual(["membership", "noop"])
-      expect((yield* Applier).position.index).toBe(2)
+      expect(yield* kinds).toEqual([...founding, "noop"])
+      expect((yield* Applier).position.index).toBe(founding.length + 1)
     }).pipe(Effect.provide(gatedNode({ disk, gate })))
   })
 })

@@ -16,6 +16,7 @@ import type { LogIndex, MemberId, Term } from "../../../src/domain/Ids.ts"
 import type * as Mark from "../../../src/domain/integrity/Mark.ts"
 import * as Rebuild from "../../../src/domain/integrity/Rebuild.ts"
 import * as StateDamage from "../../../src/domain/integrity/StateDamage.ts"
+import * as Level from "../../../src/domain/level/Level.ts"
 import * as EntryRecord from "../../../src/domain/log/EntryRecord.ts"
 import * as Members from "../../../src/domain/members/Members.ts"
 import { AppliedIndexOutsideLog, StateWriteFailure } from "../../../src/domain/state/Errors.ts"
@@ -23,7 +24,6 @@ import * as StateScrub from "../../../src/layers/cleanup/StateScrub.ts"
 import * as SnapshotSource from "../../../src/layers/engine/SnapshotSource.ts"
 import * as StateRebuild from "../../../src/layers/engine/StateRebuild.ts"
 import { groupId } from "../../../src/layers/node/Node.ts"
-import { ClusterAdmin } from "../../../src/services/administration/ClusterAdmin.ts"
 import { Cutover } from "../../../src/services/cutover/Cutover.ts"
 import { EncryptionAdmin } from "../../../src/services/encryption/EncryptionAdmin.ts"
 import { Keystore } from "../../../src/services/encryption/Keystore.ts"
@@ -39,7 +39,7 @@ import { RaftLogStore } from "../../../src/services/storage/RaftLogStore.ts"
 import { StateStore } from "../../../src/services/storage/StateStore.ts"
 import { Telemetry } from "../../../src/services/telemetry/Telemetry.ts"
 import { settled, start } from "../../support/Fibers.ts"
-import { get, put } from "../../support/NodeCalls.ts"
+import { get, put, raiseLevel } from "../../support/NodeCalls.ts"
 import { swap } from "../../support/SwappedLayers.ts"
 import { TestCluster } from "../../support/TestCluster.ts"
 
@@ -60,9 +60,9 @@ const inTime = Effect.fnUntraced(function* <A, E, R>(effect: Effect.Effect<A, E,
 })
 
 /** Three members that all hold the key `a`. */
-const setUp = Effect.gen(function* () {
+const setUpAt = Effect.fnUntraced(function* (level?: number) {
   const rebuild = { waitMillis: 500, isForced: false as boolean } satisfies Partial<RebuildPolicy>
-  const cluster = new TestCluster({ founders, rebuild })
+  const cluster = new TestCluster({ founders, level, rebuild })
   yield* Effect.addFinalizer(() => Effect.forEach(cluster.openNames, (name) => cluster.stop(name)))
   yield* inTime(cluster.startAll())
   yield* until(() => cluster.readyLeader() !== undefined)
@@ -92,6 +92,8 @@ const setUp = Effect.gen(function* () {
     }
   }
 })
+
+const setUp = setUpAt()
 
 describe("the mark that records a member as damaged", () => {
   it.effect(
@@ -289,9 +291,9 @@ describe("a rebuild of a damaged member's state from another member (the donor)"
 
   it.effect("raises the format version of the member's log to the donor's format level", () =>
     Effect.gen(function* () {
-      const { cluster, cutOff, leader, logOf, lose, one, reopen } = yield* setUp
+      const { cluster, cutOff, leader, logOf, lose, one, reopen } = yield* setUpAt(Level.first)
       cutOff(one)
-      yield* inTime(Context.get(cluster.services(leader), ClusterAdmin).raiseLevel)
+      yield* inTime(cluster.on(leader, raiseLevel))
       const { level } = cluster.applier(leader).members
       expect(logOf(one).format()).toBeLessThan(level)
       yield* Effect.andThen(lose(one), reopen(one))
@@ -582,7 +584,6 @@ describe("a start that may rebuild the state (SPEC §17)", () => {
     Effect.gen(function* () {
       const { applied, caughtUp, cluster, cutOff, leader, lose, one, other, reopen } = yield* setUp
       const admin = Context.get(cluster.services(leader), EncryptionAdmin)
-      yield* inTime(Context.get(cluster.services(leader), ClusterAdmin).raiseLevel)
       yield* Effect.andThen(inTime(admin.enableStorageEnvelope), caughtUp)
       cutOff(other)
       const { slotKey: publicKey } = new KeyEncryptionKey(Buffer.alloc(32, 9))

@@ -196,19 +196,14 @@ describe("with `keepHistoryBytes`", () => {
     })
   )
 
-  it.effect("a level that is too low stays, with one warning, until an operator raises it", () =>
+  it.effect("a store whose level is too low keeps its history from its raise on", () =>
     Effect.gen(function* () {
       const disk = new MemoryDisk()
       const low = Level.watchesAndLeases - 1
-      yield* Effect.provideService(opened(disk, 0, Kv.put("k", "v")), LevelLimit, low)
-      const use = Effect.all([
-        Effect.replicateEffect(Effect.andThen(Kv.put("k", "unrecorded"), settled), 2),
-        ClusterAdmin.use((admin) => admin.raiseLevel),
-        settled,
-        Kv.put("k", "recorded"),
-        expectKept(4, 16)
-      ])
-      expect(yield* opened(disk, 16, use)).toEqual([expect.stringContaining("below level 9")])
+      const before = Effect.replicateEffect(Effect.andThen(Kv.put("k", "unrecorded"), settled), 3)
+      expect(yield* Effect.provideService(opened(disk, 16, before), LevelLimit, low)).toEqual([])
+      const after = Effect.all([Kv.put("k", "recorded"), expectKept(4, 16)])
+      expect(yield* opened(disk, 16, after)).toEqual([])
     })
   )
 

@@ -26,5 +26,5 @@ it.effect(
       expect(yield* Effect.provideService(keep({}), RequestCaller, client)).toMatchObject({
         since: 1
       })
-    }).pipe(Effect.provide(memoryNode({ disk: new MemoryDisk() })))
+    }).pipe(Effect.provide(memoryNode({ disk: new MemoryDisk(), level: Level.first })))
 )

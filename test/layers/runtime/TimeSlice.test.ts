@@ -72,6 +72,8 @@ describe("TimeSlice, which splits up long synchronous work,", () => {
     const disk = new MemoryDisk()
     const filled = Effect.gen(function* () {
       yield* ready
+      // The disk keeps only a few more than 60 commits unflushed.
+      disk.flush()
       for (let at = 0; at < 60; at++) yield* put("k", `${at}`)
       return (yield* entriesOf).at(-1)!.index
     }).pipe(Effect.provide(memoryNode({ disk })))

@@ -1,4 +1,5 @@
 /** Each metric moves when what it counts happens, and no other does. */
+
 import { describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
@@ -15,7 +16,15 @@ import { NodeConfig } from "../../../src/services/node/NodeConfig.ts"
 import { settled, start } from "../../support/Fibers.ts"
 import { Gate, gatedNode } from "../../support/GatedLog.ts"
 import { kek, memoryNode } from "../../support/MemoryNode.ts"
-import { cutOver, enableStorage, get, put, ready, text } from "../../support/NodeCalls.ts"
+import {
+  cutOver,
+  enableStorage,
+  get,
+  levelEntryCount,
+  put,
+  ready,
+  text
+} from "../../support/NodeCalls.ts"
 import {
   enter,
   growth,
@@ -219,7 +228,7 @@ describe("in a node's metrics", () => {
       grows: [
         ["sealog_encryption_phase", {}, 1],
         ["sealog_cutovers_total", { end: "CutOver" }, 1],
-        ["sealog_cutover_index", {}, 6],
+        ["sealog_cutover_index", {}, levelEntryCount + 6],
         ["sealog_barrier_closed", {}, 0]
       ]
     }

@@ -10,8 +10,8 @@ import { Applier } from "../../../src/services/engine/Applier.ts"
 import { RaftEngine } from "../../../src/services/engine/RaftEngine.ts"
 import { NodeStatus } from "../../../src/services/node/NodeStatus.ts"
 import { settled } from "../../support/Fibers.ts"
-import { flipInValue } from "../../support/FlippedValue.ts"
-import { get, put, ready, text } from "../../support/NodeCalls.ts"
+import { flip } from "../../support/FlippedRows.ts"
+import { get, put, ready } from "../../support/NodeCalls.ts"
 import { enter, growth, onNode, scrape, sealingReady, valueOf } from "../../support/Scraping.ts"
 
 const groupId = 0 as GroupId
@@ -58,8 +58,7 @@ describe("the failure metrics of a node", () => {
       Effect.gen(function* () {
         yield* enter(1)
         yield* put("a", "1")
-        disk.flush()
-        flipInValue(disk, text("a"))
+        yield* flip("kv", "a")
         const failures = { envelope: "storage", reason: "tagMismatch" }
         const series = [["sealog_open_failures_total", failures]] as const
         expect(yield* growth(series, Effect.flip(get("a")))).toEqual([1])

@@ -1,4 +1,5 @@
 /** The log of a node over its life, event by event: each thing once, in order, with its reason. */
+
 import { describe, expect, it } from "@effect/vitest"
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
@@ -18,7 +19,7 @@ import { Telemetry } from "../../../src/services/telemetry/Telemetry.ts"
 import { settled, start } from "../../support/Fibers.ts"
 import { LogLines } from "../../support/LogLines.ts"
 import { type MemoryNodeOptions, memoryNode } from "../../support/MemoryNode.ts"
-import { cutOver, enableStorage, put, ready } from "../../support/NodeCalls.ts"
+import { cutOver, enableStorage, levelEntryCount, put, ready } from "../../support/NodeCalls.ts"
 import { enter, type NodeServices, sealingReady } from "../../support/Scraping.ts"
 
 /** Runs on a node, and answers what it has logged when it is closed. */
@@ -65,13 +66,22 @@ describe("the event log of a node", () => {
           expect(fields).toMatchObject({ node: "n1", group: 0 })
           expect(level).toBe("Info")
         }
-        expect(lines.of("PhaseEntered")).toMatchObject([{ phase: 1 }, { phase: 2, index: 6 }])
-        expect(lines.of("MarkerAppended")).toMatchObject([{ index: 6 }])
+        const index = levelEntryCount + 6
+        expect(lines.of("PhaseEntered")).toMatchObject([{ phase: 1 }, { phase: 2, index }])
+        expect(lines.of("MarkerAppended")).toMatchObject([{ index }])
         expect(lines.of("CutoverEnded")).toMatchObject([{ end: "CutOver" }])
 
         const again = yield* logged(Effect.andThen(ready, sealingReady), { disk, seed: 2 })
+        const last = index + 20
         expect(again.of("Opened")).toMatchObject([
-          { bootCount: 2, phase: 2, cutoverIndex: 6, hasKek: true, appliedIndex: 26, lastIndex: 26 }
+          {
+            bootCount: 2,
+            phase: 2,
+            cutoverIndex: index,
+            hasKek: true,
+            appliedIndex: last,
+            lastIndex: last
+          }
         ])
         expect(again.events).toEqual(["Opened", "LeadershipGained", "Registered", "Stopping"])
         expect(again.of("Registered")).toMatchObject([{ localEpoch: 2 }])
@@ -256,7 +266,7 @@ describe("the event log of a node", () => {
     return Effect.gen(function* () {
       yield* ready
       yield* put("a", "1")
-      expect((yield* Applier).position.index).toBe(3)
+      expect((yield* Applier).position.index).toBe(levelEntryCount + 3)
       expect((yield* Boot).bootCount).toBe(1)
     }).pipe(Effect.provide(memoryNode({ disk: new MemoryDisk(), loggers: [broken] })))
   })

@@ -18,7 +18,7 @@ import { World } from "../World.ts"
 const keys = ["a", "b"]
 
 export function simulate(seed: number, planted: Planted.Planted = Planted.none) {
-  const world = new World({ ...Program.drawn(seed, 3), faults: [] }, planted)
+  const world = new World({ ...Program.drawn(seed, 3), upgrade: undefined, faults: [] }, planted)
   const { findings, rpc, sim, watch } = world
   const exit = planted.during(() => sim.runUnlessHalted(Effect.scoped(run(world))))
   if (exit === undefined) findings.violated("steps", "the run did not end")

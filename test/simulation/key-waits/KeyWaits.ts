@@ -38,7 +38,10 @@ const waitMillisMax = 10_000
 export function simulate(seed: number, round: Round, planted: Planted.Planted = Planted.none) {
   const drawn = Program.drawn(seed, 3)
   // With pre-vote, the member that returns does not depose the leader.
-  const world = new World({ ...drawn, faults: [], pace: { ...drawn.pace, preVote: true } }, planted)
+  const world = new World(
+    { ...drawn, upgrade: undefined, faults: [], pace: { ...drawn.pace, preVote: true } },
+    planted
+  )
   const { findings, sim } = world
   const exit = planted.during(() => sim.runUnlessHalted(run(world, round)))
   if (exit === undefined) findings.violated("steps", "the run did not end")

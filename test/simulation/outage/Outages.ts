@@ -41,7 +41,7 @@ class History {
 }
 
 export function simulate(seed: number): World["findings"] {
-  const program = { ...Program.drawn(seed, 3), faults: [] }
+  const program = { ...Program.drawn(seed, 3), upgrade: undefined, faults: [] }
   const world = new World(program, { ...Planted.none, settings })
   world.cluster.network.isConnected = (from, to) => world.network.isLinked(from, to)
   const exit = world.sim.runUnlessHalted(Effect.scoped(run(world)))
