@@ -9,6 +9,7 @@ const problems = {
   givenTwice:
     "is set both as a duration and in milliseconds, and the two differ; remove one of them",
   unknown: "does not exist; check its spelling against `defaultSettings`",
+  needed: "is needed",
   invalid: "is invalid"
 } as const
 const reasons = Object.keys(problems) as ReadonlyArray<keyof typeof problems>

@@ -39,6 +39,7 @@ export const rooms: Readonly<Record<string, ReadonlyArray<string>>> = {
     "cleanup",
     "requests",
     "telemetry",
+    "procedures",
     "encryption",
     "peer",
     "rpc",
@@ -47,8 +48,8 @@ export const rooms: Readonly<Record<string, ReadonlyArray<string>>> = {
     "front",
     "database-log"
   ],
-  "in-process": ["socket", "wire", "client", "encryption", "node"],
   operations: ["socket", "storage", "wire", "client", "procedures", "encryption", "node"],
+  "in-process": ["wire", "client", "procedures", "encryption", "node", "operations"],
   http: ["locks", "socket", "client", "procedures", "encryption"],
   command: [
     "locks",

@@ -47,14 +47,11 @@ export const MemberAudit = Schema.Struct({
   results: SealCount,
   /** The counts of plaintext and sealed key names. Earlier releases omit this field. */
   names: Schema.optionalKey(SealCount),
-  /**
-   * True if the cluster's level supports encrypted names. The audit treats plaintext names as a problem only
-   * if this field is true.
-   */
+  /** True if the member has a level that encrypts names. Below that level, no member is clean. */
   sealsNames: Schema.optionalKey(Schema.Boolean),
   /**
-   * The state of the file `NODE-KEY`. A plaintext key is a finding only if the cluster's level makes it
-   * sealable. Earlier releases omit this field, and so does a node without that file.
+   * The state of the file `NODE-KEY`. Earlier releases omit this field, and so does a node without that
+   * file.
    */
   nodeKey: Schema.optionalKey(
     Schema.Struct({
@@ -91,6 +88,7 @@ export type MemberAudit = typeof MemberAudit.Type
 export type Left =
   | { readonly what: "entries" | "values" | "results" | "names"; readonly count: number }
   | { readonly what: "nodeKey" | "unreadable"; readonly count: number }
+  | { readonly what: "level" }
   | { readonly what: "logFile" | "stateFile"; readonly reason: FileHistory.Reason }
   | { readonly what: Remain["kind"]; readonly path: string }
   | { readonly what: "move"; readonly kind: "unfinished" | "unanswered" }
@@ -98,17 +96,16 @@ export type Left =
 
 /** Lists the findings. The member is clean only if the list is empty. */
 export function leftOf(audit: MemberAudit): ReadonlyArray<Left> {
-  const { begunMove, entries, nodeKey, remains, results, stateMayKeep, values } = audit
+  const { begunMove, entries, names, nodeKey, remains, results, stateMayKeep, values } = audit
   const hasMove = DatabaseAudit.mayHaveRows(begunMove)
   // `holdsClear` only repeats the finding of a move, for clients that do not know `begunMove`.
   const logMayKeep = hasMove && audit.logMayKeep === "holdsClear" ? undefined : audit.logMayKeep
-  const names = audit.sealsNames === true ? audit.names : undefined
   const counts: ReadonlyArray<Left & { readonly count: number }> = [
     { what: "entries", count: entries.clearCount },
     { what: "values", count: values.clearCount },
     { what: "results", count: results.clearCount },
     { what: "names", count: names?.clearCount ?? 0 },
-    { what: "nodeKey", count: nodeKey?.isSealable === true && !nodeKey.isSealed ? 1 : 0 },
+    { what: "nodeKey", count: nodeKey?.isSealed === false ? 1 : 0 },
     {
       what: "unreadable",
       count:
@@ -120,6 +117,8 @@ export function leftOf(audit: MemberAudit): ReadonlyArray<Left> {
   ]
   return [
     ...counts.filter(({ count }) => count > 0),
+    // Such a member may count no name, and still hold deleted names in its free pages.
+    ...(audit.sealsNames === true ? [] : [{ what: "level" } as const]),
     ...(audit.database === undefined ? [] : DatabaseAudit.leftOf(audit.database)),
     ...(hasMove ? [{ what: "move", kind: begunMove } as const] : []),
     ...(logMayKeep === undefined ? [] : [{ what: "logFile", reason: logMayKeep } as const]),

@@ -41,6 +41,8 @@ export interface Facts {
   readonly kekRemovedIndex: LogIndex
   /** Reads the disk, so it is called only when the answer matters. */
   readonly writtenAnew: () => ScrubPlan.WrittenAnew
+  /** Whether the state file has ever held the name of a key in plaintext. */
+  readonly mayHoldNames: () => boolean
 }
 
 /** Returns the unfinished procedures, as one node sees them. */
@@ -78,18 +80,20 @@ export const isOfEncryption = (step: string | undefined): boolean =>
 function encryptionOf(facts: Facts): ReadonlyArray<Unfinished> {
   const { clearUntil, members, nodeName, sidecar } = facts
   const { raftEnvelopeCutoverIndex: cutoverIndex, storageEnvelopeIndex } = sidecar
-  // Below `Level.rewrite`, the command would raise the level, and so end the way back to an older release.
-  if (storageEnvelopeIndex === 0 || members.isSealedFromStart || members.level < Level.rewrite) {
-    return []
-  }
+  if (storageEnvelopeIndex === 0) return []
   const missing = (step: string, what: string) => [
     { step, detail: `encryption is unfinished: ${what}`, command: "sealog encryption enable" }
   ]
-  if (cutoverIndex === 0) return missing("cutover", "the log is still written in plaintext")
-  if (clearUntil === 0) return missing("rewrite", "older values may still be in plaintext")
-  return ScrubPlan.isClean(facts.writtenAnew(), { cutoverIndex, sealedSince: clearUntil })
-    ? []
-    : missing("scrub", `the files of ${nodeName} may still hold plaintext`)
+  if (!members.isSealedFromStart) {
+    if (cutoverIndex === 0) return missing("cutover", "the log is still written in plaintext")
+    if (clearUntil === 0) return missing("rewrite", "older values may still be in plaintext")
+    if (!ScrubPlan.isClean(facts.writtenAnew(), { cutoverIndex, sealedSince: clearUntil })) {
+      return missing("scrub", `the files of ${nodeName} may still hold plaintext`)
+    }
+  }
+  return members.level < Level.sealedNames || facts.mayHoldNames()
+    ? missing("scrub", `the files of ${nodeName} may hold the names of keys in plaintext`)
+    : []
 }
 
 export function keyReplacementOf({

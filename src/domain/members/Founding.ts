@@ -117,7 +117,7 @@ export function kekConflict({ founder, introduced }: Founding): string | undefin
   ]
   return problems.length === 0
     ? undefined
-    : `cannot create the cluster: its nodes must have the same KEK (${problems.join("; ")}). Restart the listed nodes with the right KEK. To create an unencrypted cluster instead, restart ${founder.nodeName} with --begin-in-plaintext`
+    : `cannot create the cluster: its nodes must have the same KEK (${problems.join("; ")}). Restart the listed nodes with the right KEK. To create an unencrypted cluster instead, restart ${founder.nodeName} with --begin-in-plaintext, or with beginSealed: false in a program`
 }
 
 /**

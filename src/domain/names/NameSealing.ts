@@ -16,7 +16,7 @@ import * as Level from "../level/Level.ts"
 import * as Founding from "../members/Founding.ts"
 import * as MembersRecord from "../members/MembersRecord.ts"
 import { type Changes, keyText } from "../state/Changes.ts"
-import type { Table } from "../state/StateTransaction.ts"
+import type { StateReader, Table } from "../state/StateTransaction.ts"
 import type * as NamesRecord from "./NamesRecord.ts"
 import type { StoredReader } from "./StoredRows.ts"
 
@@ -41,6 +41,19 @@ const isRequired = (
  */
 export const mayKeepNames = (level: number, head: NamesRecord.Head | undefined): boolean =>
   level >= Level.sealedNames && head?.plaintextUntil !== 0
+
+/**
+ * Returns whether the file may hold a name in plaintext. A new file is sealed only by its first write, so a
+ * plaintext file counts only once it has a revision.
+ */
+export const mayHoldNames = (
+  head: NamesRecord.Head | undefined,
+  durable: StateReader,
+  groupId: GroupId
+): boolean => (head === undefined ? revisionOf(durable, groupId) > 0 : head.plaintextUntil !== 0)
+
+const revisionOf = (stored: StateReader, groupId: GroupId): number =>
+  Result.getOrUndefined(ReplicatedState.appliedOf(stored, groupId))?.revision ?? 0
 
 /** Tracks the encryption state and the cluster's level, which decide whether names are sealed. Mutable. */
 export class NameSealing {
@@ -88,9 +101,8 @@ export class NameSealing {
 
 /** Returns whether a user's key has ever been written to this plaintext file. */
 export function hasHeldKey(stored: StoredReader, groupId: GroupId): boolean {
-  const applied = Result.getOrUndefined(ReplicatedState.appliedOf(stored, groupId))
   const hasRows = (table: Table) => stored.range(table, { limit: 1, isTolerant: true }).length > 0
-  return (applied?.revision ?? 0) > 0 || hasRows("kv") || hasRows("history")
+  return revisionOf(stored, groupId) > 0 || hasRows("kv") || hasRows("history")
 }
 
 /** Computes `NamesRecord.plaintextUntil` for a plaintext file that is about to become a sealed file. */

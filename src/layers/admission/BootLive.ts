@@ -135,12 +135,13 @@ const admit = Effect.fnUntraced(function* (record: LocalRecord) {
  * begins in plaintext, as `sealog serve` does when it is started without a KEK flag.
  */
 const foundingKeystore = Effect.gen(function* () {
-  if (!(yield* BeginsSealed)) return undefined
+  const choice = yield* BeginsSealed
+  if (choice === false) return undefined
   const keystore = Option.getOrUndefined(yield* Effect.serviceOption(Keystore))
   invariant(keystore !== undefined, "founding an encrypted cluster requires a keystore")
   if (keystore.hasKek) return keystore
   const provider = Option.getOrUndefined(yield* Effect.serviceOption(KekProvider))
-  if (provider?.isOff === true) return undefined
+  if (choice === "ifKek" || provider?.isOff === true) return undefined
   return yield* new KekUnavailable({
     source: provider?.source ?? "the keystore",
     reason: "missing",

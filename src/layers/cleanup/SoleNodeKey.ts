@@ -1,11 +1,13 @@
 /**
- * Makes the scrub of a node without peers replace a plaintext `NODE-KEY` too. A member does that by itself
- * (`NodeKeyChange`). Proof: `test/layers/operations/NodeProcedures.test.ts`.
+ * Replaces the plaintext `NODE-KEY` of an encrypted node without peers, at its start and in its scrub. A member
+ * does that by itself (`NodeKeyChange`).
+ * Proof: `test/layers/operations/NodeProcedures.test.ts`.
  */
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Level from "../../domain/level/Level.ts"
 import { ScrubNotDone } from "../../domain/scrub/Errors.ts"
+import { BeginsSealed } from "../../services/admission/BeginsSealed.ts"
 import { Boot } from "../../services/admission/Boot.ts"
 import { ClusterScrub } from "../../services/cleanup/ClusterScrub.ts"
 import { AppliedState } from "../../services/engine/AppliedState.ts"
@@ -33,6 +35,11 @@ export const layer: Layer.Layer<
         ({ message: detail }) => new ScrubNotDone({ nodeName, reason: "disk", detail })
       )
     })
+    if ((yield* BeginsSealed) !== false && sealing?.isPlaintext?.() === true) {
+      yield* Effect.catch(seal, ({ detail }) =>
+        Effect.logWarning(`could not seal this node's key: ${detail}`)
+      )
+    }
     return ClusterScrub.of({
       ...scrub,
       member: (id, options) => Effect.tap(scrub.member(id, options), seal)

@@ -3,12 +3,10 @@
  *
  * Proof: `test/layers/in-process/Open.test.ts`, `test/package/Package.test.ts`.
  */
-import { resolve } from "node:path"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import { NodeStopped } from "../../domain/engine/Errors.ts"
 import type { NodeName } from "../../domain/Ids.ts"
-import * as ShellCommand from "../../domain/ShellCommand.ts"
 import { KekProvider } from "../../services/encryption/KekProvider.ts"
 import { NodeStatus } from "../../services/node/NodeStatus.ts"
 import { Replica } from "../../services/requests/Replica.ts"
@@ -22,15 +20,18 @@ import * as KekProviderFile from "../encryption/KekProviderFile.ts"
 import * as KekProviderNone from "../encryption/KekProviderNone.ts"
 import * as Member from "../node/Member.ts"
 import { MemoryCluster } from "../node/MemoryCluster.ts"
-import { PlaintextWarning } from "../node/ProgramNode.ts"
 import * as Sealog from "../node/Sealog.ts"
-import * as LocalSocket from "../socket/LocalSocket.ts"
+import { PlaintextOption } from "../node/StartEncryption.ts"
+import * as Jobs from "./Jobs.ts"
 import { check, type OpenOptions } from "./Options.ts"
 import * as Transport from "./Transport.ts"
 
+/** The store that {@link open} returns: the client of `connect`, and two procedures on its own node. */
+export interface OpenStore extends PromiseClient.ConnectedClient, Jobs.Jobs {}
+
 /**
- * Starts a node in this process, and returns the same client as `connect`. With a KEK, a new directory is
- * encrypted from its first write. The `sealog` command reaches the node through `SOCKET` in the directory.
+ * Starts a node in this process, and returns the same client as `connect`. With a KEK, the directory is
+ * encrypted before the store serves. The `sealog` command reaches the node through `SOCKET` in the directory.
  *
  * Rejects with `OptionInvalid` if an option is missing, with `KekMismatch` for a wrong KEK, and with
  * `DataDirectoryLocked` if the directory is in use. If the node halts later, calls reject with `NodeStopped`.
@@ -41,7 +42,7 @@ import * as Transport from "./Transport.ts"
  * await store.put("greeting", "hello")
  * ```
  */
-export async function open(options: OpenOptions): Promise<PromiseClient.ConnectedClient> {
+export async function open(options: OpenOptions): Promise<OpenStore> {
   // A program without type checking may pass no object, and then learns which option is missing.
   const given = typeof options === "object" ? { ...options } : {}
   const services = Effect.gen(function* () {
@@ -51,23 +52,20 @@ export async function open(options: OpenOptions): Promise<PromiseClient.Connecte
     return ClientServices.layer.pipe(
       Layer.provideMerge(Transport.layer(deadlineMillis)),
       Layer.provideMerge(halted),
-      Layer.provide(memberOf(given)),
+      Layer.provideMerge(memberOf(given)),
       Layer.provide(kekOf(given))
     )
   })
-  return PromiseClient.make(Layer.unwrap(services), given.lockTtl)
+  return PromiseClient.make(Layer.unwrap(services), given.lockTtl, Jobs.make)
 }
 
 function memberOf({ directory, nodeName: name, plaintext }: OpenOptions) {
   // The member checks the name.
   const nodeName = (name ?? "n1") as NodeName
   if (!directory) return Member.layerKvMemory({ cluster: new MemoryCluster([nodeName]), nodeName })
-  const socket = ShellCommand.word(resolve(directory, LocalSocket.fileName))
-  const warning = `the store in ${directory} writes plaintext, because a KEK encrypts only a new directory by itself. To encrypt it, run this while the program runs: sealog encryption enable --endpoint ${socket}`
-  const beginSealed = plaintext !== true
   return Layer.provide(
-    Member.layerKv({ directory, nodeName, beginSealed }),
-    Layer.succeed(PlaintextWarning, warning)
+    Member.layerKv({ directory, nodeName, beginSealed: plaintext !== true }),
+    Layer.succeed(PlaintextOption, { name: "plaintext", value: true })
   )
 }
 

@@ -17,7 +17,7 @@ export interface OpenOptions extends Pick<ConnectOptions, "lockTtl"> {
   readonly kekFile?: string | undefined
   /** A shell command that prints the key-encryption key (KEK). */
   readonly kekCommand?: string | undefined
-  /** If true, a new directory is not encrypted. With a KEK, you can encrypt it later while it is open. */
+  /** If true, `open` does not encrypt the directory. With a KEK, `encryptEverything` can do that later. */
   readonly plaintext?: boolean | undefined
   /** The name of the node. A directory keeps the name that it was created with. Default: `"n1"`. */
   readonly nodeName?: string | undefined

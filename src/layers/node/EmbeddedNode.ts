@@ -79,10 +79,10 @@ export interface Options {
   /** Limits and time-outs, such as `{ proposalTimeout: "2 seconds" }`. Omitted settings use the default. */
   readonly settings?: NodeSettingsInput | undefined
   /**
-   * If true, a new cluster is encrypted before its first write, and the node then needs the cluster's KEK at
-   * every start. If you combine this option with `KekProviderNone`, the node fails with `SettingRefused`.
-   * Without this option, the cluster stays in plaintext until you run `NodeProcedures.encryptEverything`. A
-   * new node that has a KEK logs a warning about that, unless you pass `false`.
+   * With a KEK, a new cluster is encrypted before its first write, and then needs that KEK at every start.
+   * Pass `false` to stay in plaintext until you run `NodeProcedures.encryptEverything`. With `true`, a single
+   * node also encrypts an existing store before it serves, and a node without a KEK does not start. A single
+   * node that has a KEK and a plaintext store fails with `SettingRefused` until you pass one of the two.
    */
   readonly beginSealed?: boolean | undefined
   /** Replaces the node's keystore, barrier, sidecar or wrap flag. The services are in `sealog/extend`. */

@@ -39,6 +39,7 @@ import { type OwnNode, layer as ownNode } from "./OwnNode.ts"
 import * as ProgramNode from "./ProgramNode.ts"
 import type * as Sealog from "./Sealog.ts"
 import * as Serving from "./Serving.ts"
+import * as StartEncryption from "./StartEncryption.ts"
 
 /** The services that a member provides to the program that embeds it. */
 export type Services = Sealog.Services
@@ -214,10 +215,13 @@ const openMember = <A, E, R>(options: Options, assembly: Assembly<A, E, R>) =>
         (yield* Serving.listenOf({ ...addresses, hasKek })) ?? defaultListenOf(peers.address)
       const clientEndpoint = yield* Deferred.make<string | undefined>()
       const member = { ...options, ...peers, clientEndpoint: Deferred.await(clientEndpoint) }
+      const isShared = addresses.join !== undefined || (addresses.bootstrap?.length ?? 0) > 1
+      const start = Serving.start(
+        { ...options, ...addresses, listen },
+        StartEncryption.run({ isShared })
+      )
       const serving = Layer.effectDiscard(
-        Effect.flatMap(Serving.start({ ...options, ...addresses, listen }), ({ reachedAt }) =>
-          Deferred.succeed(clientEndpoint, reachedAt)
-        )
+        Effect.flatMap(start, ({ reachedAt }) => Deferred.succeed(clientEndpoint, reachedAt))
       )
       const { tls } = options
       return Serving.beside.pipe(

@@ -21,6 +21,7 @@ import * as NodeOptions from "./NodeOptions.ts"
 import * as NodeParts from "./NodeParts.ts"
 import * as OwnNode from "./OwnNode.ts"
 import * as ProgramNode from "./ProgramNode.ts"
+import * as StartEncryption from "./StartEncryption.ts"
 
 interface Options extends EmbeddedNode.Options {
   readonly cluster: MemoryCluster
@@ -45,7 +46,8 @@ export const layer = <Machine, Store>(
     door,
     Node.replayed
   )
-  return Layer.merge(kind.program, OwnNode.layer).pipe(
+  return StartEncryption.layer({ isShared: false }).pipe(
+    Layer.provideMerge(Layer.merge(kind.program, OwnNode.layer)),
     Layer.provideMerge(serving),
     Layer.provideMerge(kind.frontOver(connection)),
     Layer.provideMerge(kind.missingStore),

@@ -32,6 +32,7 @@ import { type OwnNode, layer as ownNode } from "./OwnNode.ts"
 import * as ProgramNode from "./ProgramNode.ts"
 import type * as Sealog from "./Sealog.ts"
 import * as SharedNode from "./SharedNode.ts"
+import * as StartEncryption from "./StartEncryption.ts"
 
 const { groupId } = Node
 
@@ -52,7 +53,10 @@ const inDirectory = ({ sealing, ...options }: Options) =>
       Layer.provideMerge(Node.stores({ ...options, over })),
       Layer.provideMerge(Layer.mergeAll(CsprngNode.layer, NodeOptions.layer(options)))
     )
-    return Layer.merge(LogMoveLive.layer({ groupId, movable }), ownNode).pipe(
+    // With `sealing` alone, the node opens a plaintext directory, and only refuses to move it.
+    const isShared = sealing !== undefined && options.beginSealed !== true
+    return StartEncryption.layer({ isShared }).pipe(
+      Layer.provideMerge(Layer.merge(LogMoveLive.layer({ groupId, movable }), ownNode)),
       Layer.provide(SoleNodeKey.layer),
       Layer.provideMerge(Slots.layer),
       Layer.provideMerge(NodeWithParts.ownKv(options, LogParts.of({ ...options, groupId }))),

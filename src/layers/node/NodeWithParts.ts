@@ -32,6 +32,7 @@ import * as NodeOptions from "./NodeOptions.ts"
 import { type NodeParts, replaced } from "./NodeParts.ts"
 import { type OwnNode, layer as ownNode } from "./OwnNode.ts"
 import * as ProgramNode from "./ProgramNode.ts"
+import * as StartEncryption from "./StartEncryption.ts"
 
 /** Like `Sealog.layer`, but you provide the four `NodeParts`. */
 export const layer = (
@@ -113,7 +114,8 @@ export const alone = Layer.mergeAll(TransportNone.layer, AdmissionAlone.layer())
 
 /** A node without peers, on its own log. */
 const single = <Machine, Store>(kind: MachineKind.MachineKind<Machine, Store>, options: Options) =>
-  ownNode.pipe(
+  StartEncryption.layer({ isShared: false }).pipe(
+    Layer.provideMerge(ownNode),
     Layer.tap(() => NodeOptions.warnOfMemberOptions(options)),
     Layer.provide(Layer.merge(kind.missingStore, SoleNodeKey.layer)),
     Layer.provideMerge(ProgramNode.withoutServer(kind, options, Node.ownLog))

@@ -25,6 +25,7 @@ import * as Node from "./Node.ts"
 import { type OwnNode, layer as ownNode } from "./OwnNode.ts"
 import * as ProgramNode from "./ProgramNode.ts"
 import type * as Sealog from "./Sealog.ts"
+import * as StartEncryption from "./StartEncryption.ts"
 
 /** The options of a node whose log is in a database. The log's name is set in the `SharedLog` layer. */
 export interface Options extends Pick<Sealog.Options, "parts" | "routineLogLevel"> {
@@ -35,7 +36,10 @@ export interface Options extends Pick<Sealog.Options, "parts" | "routineLogLevel
   readonly directory?: string | undefined
   /** Limits and time-outs. Omitted settings use the default. */
   readonly settings?: NodeSettingsInput | undefined
-  /** Encrypts a new log from its first entry, like the option of the same name in `Sealog`. */
+  /**
+   * With a KEK, a new log is encrypted from its first entry, unless you pass `false`. With `true`, the node
+   * refuses to start without a KEK. Neither value encrypts an existing log.
+   */
   readonly beginSealed?: boolean | undefined
   /**
    * Ensures that the database holds keys and values only in encrypted form. A new log is encrypted from its
@@ -78,7 +82,8 @@ const settingsOf = ({ settings = {} }: Options): NodeSettingsInput =>
 
 const nodeOf = <Machine, Store>(kind: MachineKind.MachineKind<Machine, Store>, options: Options) =>
   DatabaseNode.open({ ...options, settings: settingsOf(options) }, (nodeName) =>
-    Layer.provide(ownNode, kind.missingStore).pipe(
+    StartEncryption.layer({ isShared: true }).pipe(
+      Layer.provideMerge(Layer.provide(ownNode, kind.missingStore)),
       Layer.provideMerge(DatabaseNode.afterReplay(options)),
       Layer.provideMerge(
         ProgramNode.withoutServer(kind, { nodeName }, LogParts.of({ ...options, groupId }))

@@ -29,21 +29,7 @@ export const isCleanMember = ({ audit }: AuditedMember): boolean =>
 
 /** Whether the audit proves that no member holds plaintext. An audit that lists no members proves nothing. */
 export const isClean = ({ isConfirmed, members }: ClusterAudit): boolean =>
-  isConfirmed &&
-  members.length > 0 &&
-  members.every(isCleanMember) &&
-  laggingOf(members).length === 0
-
-/**
- * Returns the members that have not yet applied the cluster's upgrade to a level that encrypts the names of
- * keys. The list is empty before that upgrade.
- *
- * The audit of a lagging member ignores plaintext names, so that audit could wrongly look clean.
- */
-const laggingOf = (members: ReadonlyArray<AuditedMember>): ReadonlyArray<AuditedMember> =>
-  sealsNames({ members })
-    ? members.filter(({ audit }) => audit !== undefined && audit.sealsNames !== true)
-    : []
+  isConfirmed && members.length > 0 && members.every(isCleanMember)
 
 export const run = (client: Client) =>
   Effect.catchTag(client.clusterAudit, "RequestDied", (failure) =>
@@ -61,11 +47,7 @@ export const reasonsOf = ({ isConfirmed, members }: ClusterAudit): ReadonlyArray
     : [
         "no leader has confirmed that the list of members is complete; run the audit again once the cluster has a leader"
       ]
-  const lagging = laggingOf(members).map(
-    ({ nodeName }) =>
-      `${nodeName}: has not applied \`upgrade finish\` yet; run the audit again once this member has caught up`
-  )
-  return [...memberReasonsOf(members), ...lagging, ...unconfirmed]
+  return [...memberReasonsOf(members), ...unconfirmed]
 }
 
 const whyFile: Record<FileHistory.Reason, string> = {
@@ -102,13 +84,15 @@ const whyOf = (finding: MemberAudit.Left, audit: MemberAudit.MemberAudit): strin
     case "names":
       return audit.storageEnvelopeIndex === 0
         ? "the names of keys are plaintext, because `encryption enable` has not been run"
-        : "the names of keys are still plaintext; run `encryption scrub` to seal them"
+        : "the names of keys are still plaintext; run `encryption enable` to seal them"
+    case "level":
+      return `the member has not reached a level that encrypts the names of keys; ${finishAdvice}`
     case "nodeKey":
       if (audit.nodeKey?.isUnreadable === true) {
         return "NODE-KEY is missing or cannot be read, so it cannot be checked; the member needs this file to restart"
       }
-      return audit.storageEnvelopeIndex === 0
-        ? "the private key in NODE-KEY is plaintext, because `encryption enable` has not been run"
+      return audit.storageEnvelopeIndex === 0 || audit.nodeKey?.isSealable === false
+        ? "the private key in NODE-KEY is plaintext, because `encryption enable` has not been run to its end"
         : "the private key in NODE-KEY is still plaintext; check the member's log, and that the member can replace this file"
     case "unreadable":
       return "some data cannot be checked, because it is damaged or needs a key that the cluster does not have"
@@ -148,23 +132,6 @@ const memberReasonsOf = (members: ReadonlyArray<AuditedMember>): ReadonlyArray<s
   return [...names].map(([sentence, of]) => `${[...of].join(", ")}: ${sentence}`)
 }
 
-/**
- * Whether the cluster's level (its data format version) supports encrypted key names. At a lower level, the
- * audit ignores plaintext names.
- */
-export const sealsNames = ({ members }: Pick<ClusterAudit, "members">): boolean =>
-  members.some(({ audit }) => audit?.sealsNames === true)
-
-/** Whether a member's `NODE-KEY` is plaintext because the cluster's level cannot seal it. */
-const hasUnsealableKey = ({ members }: ClusterAudit): boolean =>
-  members.some(({ audit }) => audit?.nodeKey?.isSealable === false && !audit.nodeKey.isSealed)
-
-/** Returns the clause that names the plaintext that a clean audit allows at the cluster's level, if any. */
-export const exceptionOf = (audit: ClusterAudit): string => {
-  if (sealsNames(audit)) return ""
-  return `, apart from the names of keys${hasUnsealableKey(audit) ? " and the private key in NODE-KEY" : ""}`
-}
-
 /** For a log that is in a database or has begun to move there, lists the copies that no audit can see. */
 export const outOfReachOf = ({
   members
@@ -187,9 +154,7 @@ const alwaysClear =
 
 /** Lists the data that is never encrypted, and the places that an audit cannot check. */
 export const notesOf = (audit: ClusterAudit) => ({
-  clearByDesign: sealsNames(audit)
-    ? alwaysClear
-    : `key names (until \`upgrade finish\` and \`encryption scrub\`), ${hasUnsealableKey(audit) ? "the private key in NODE-KEY (until `upgrade finish`), " : ""}${alwaysClear}`,
+  clearByDesign: alwaysClear,
   outOfReach: [
     ...(outOfReachOf(audit).outOfReach ?? []),
     "backups, snapshots, exports, copies of a data directory, directories of removed members, access logs, and old blocks that a file system or an SSD retains"

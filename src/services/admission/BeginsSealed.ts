@@ -1,15 +1,13 @@
 /**
- * If true, a cluster that this node creates is encrypted from the start (SPEC §2). Such a cluster never
- * stores a plaintext write.
+ * Whether the node is meant to be encrypted. A cluster that such a node creates is encrypted from the start,
+ * and never stores a plaintext write (SPEC §2).
  *
- * `sealog serve` enables this setting when it has a KEK. A program that embeds a node must opt in with
- * `beginSealed`, because programs written for earlier releases expect a new cluster to be in phase 0
- * (plaintext). A new embedded node with `beginSealed` refuses to start without a KEK.
+ * It is false only if the operator or the program has chosen plaintext. `"ifKek"` means that a program has
+ * not chosen, so a KEK source that returns no KEK is not an error.
  * Proof: `test/layers/node/BeginsSealed.test.ts`, `Boot.test.ts`, `test/e2e/SealedFounding.test.ts`.
  */
 import * as Context from "effect/Context"
 
-export const BeginsSealed: Context.Reference<boolean> = Context.Reference<boolean>(
-  "sealog/BeginsSealed",
-  { defaultValue: () => false }
-)
+export const BeginsSealed: Context.Reference<boolean | "ifKek"> = Context.Reference<
+  boolean | "ifKek"
+>("sealog/BeginsSealed", { defaultValue: () => false })

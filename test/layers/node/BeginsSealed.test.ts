@@ -4,7 +4,6 @@ import { readdirSync } from "node:fs"
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
-import * as Logger from "effect/Logger"
 import * as References from "effect/References"
 import { Scanner } from "../../../scripts/processes/Scanner.ts"
 import * as TemporaryDirectory from "../../../scripts/processes/TemporaryDirectory.ts"
@@ -27,7 +26,6 @@ import * as MovableNode from "../../../src/layers/node/MovableNode.ts"
 import * as NodeParts from "../../../src/layers/node/NodeParts.ts"
 import * as NodeWithParts from "../../../src/layers/node/NodeWithParts.ts"
 import * as SharedNode from "../../../src/layers/node/SharedNode.ts"
-import { LogLines } from "../../support/LogLines.ts"
 import { kek } from "../../support/MemoryNode.ts"
 import { put } from "../../support/NodeCalls.ts"
 
@@ -93,13 +91,12 @@ const phaseOf = (assembly: Assembly, begins: Parameters<Assembly>[0]) =>
   }).pipe(Effect.scoped)
 
 describe.each(assemblies)("a new cluster (layer: %s)", (_, assembly) => {
-  it.live(
-    "starts in plaintext (phase 0) by default, and fully encrypted (phase 2) with `beginSealed`",
-    () =>
-      Effect.gen(function* () {
-        assert.strictEqual(yield* phaseOf(assembly, {}), 0)
-        assert.strictEqual(yield* phaseOf(assembly, { beginSealed: true }), 2)
-      })
+  it.live("starts fully encrypted (phase 2) with a KEK, unless `beginSealed` is false", () =>
+    Effect.gen(function* () {
+      assert.strictEqual(yield* phaseOf(assembly, { beginSealed: false }), 0)
+      assert.strictEqual(yield* phaseOf(assembly, {}), 2)
+      assert.strictEqual(yield* phaseOf(assembly, { beginSealed: true }), 2)
+    })
   )
 
   it.live("refuses to start with `beginSealed` if no KEK is configured", () =>
@@ -147,23 +144,3 @@ describe.each(assemblies)("a new cluster (layer: %s)", (_, assembly) => {
     }).pipe(Effect.scoped)
   )
 })
-
-it.live(
-  "a node that starts with `beginSealed` logs a warning only if its cluster already exists in plaintext",
-  () =>
-    Effect.gen(function* () {
-      const warningsOf = (disk: MemoryDisk, beginSealed: boolean) => {
-        const lines = new LogLines()
-        const node = Layer.provide(Sealog.layerKvMemory({ nodeName, disk, beginSealed }), kek())
-        return put("a", "b").pipe(
-          Effect.provide(Layer.provide(node, Logger.layer([lines.logger]))),
-          Effect.map(() => lines.warnings.map(({ message }) => message))
-        )
-      }
-      const [plain, sealed] = [new MemoryDisk(), new MemoryDisk()]
-      assert.deepStrictEqual(yield* warningsOf(plain, false), [])
-      assert.match((yield* warningsOf(plain, true)).join(), /^node n1 writes plaintext.*phase 0/)
-      assert.deepStrictEqual(yield* warningsOf(sealed, true), [])
-      assert.deepStrictEqual(yield* warningsOf(sealed, true), [])
-    })
-)

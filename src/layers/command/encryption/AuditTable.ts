@@ -67,13 +67,12 @@ export const textOf = (clusterAudit: ClusterAudit, isClean: boolean): string => 
       ...members.map(({ audit }) => (audit === undefined ? "no answer" : cell(audit)))
     ])
   ])
-  const exception = EncryptionAudit.exceptionOf(clusterAudit)
   const copies =
     EncryptionAudit.outOfReachOf(clusterAudit).outOfReach === undefined
       ? ""
       : "; PostgreSQL's own copies and the caches of stopped instances can still hold some: see docs/operate/postgresql.md"
   const verdict = isClean
-    ? `no plaintext is left on any member${exception}${copies}`
+    ? `no plaintext is left on any member${copies}`
     : "not everything is proven to be encrypted"
   return [
     table,
