@@ -52,12 +52,12 @@ export interface MemoryNodeOptions {
   readonly loggers?: ReadonlyArray<Logger.Logger<unknown, unknown>>
 }
 
-/** The KV store on a memory disk, with one voter. */
+/** The KV store on a memory disk, with one voter. It begins in plaintext. */
 const loneNode = (options: { readonly disk: MemoryDisk; readonly nodeName: NodeName }) =>
   Node.replicaKv(options).pipe(
     Layer.provideMerge(Layer.mergeAll(TransportNone.layer, AdmissionAlone.layer())),
     Layer.provideMerge(Layer.merge(NodeMemory.stores(options), NodeIdentityMemory.layer(options))),
-    Node.isolatedAs(options)
+    Node.isolatedAs({ ...options, beginSealed: false })
   )
 
 /** A replica with the key-value store and the default parts, which builds its transport inside the node. */
