@@ -1,4 +1,5 @@
 /** The node under test: the same layer as in `sealog serve`, with a fixed KEK that all processes share. */
+
 import * as Layer from "effect/Layer"
 import * as Logger from "effect/Logger"
 import { KeyEncryptionKey } from "../../src/domain/encryption/DataKey.ts"
@@ -10,6 +11,7 @@ import * as Node from "../../src/layers/node/Node.ts"
 import * as NodeConfigLive from "../../src/layers/node/NodeConfigLive.ts"
 import * as TransportNone from "../../src/layers/peer/TransportNone.ts"
 import { NodeIdentity } from "../../src/services/storage/NodeIdentity.ts"
+import { heldAt } from "../support/MemoryNode.ts"
 import { identityOf } from "../support/NodeIdentities.ts"
 
 /** The start of every key that a client writes. */
@@ -22,14 +24,16 @@ export const kek = () => new KeyEncryptionKey(kekBytes())
 
 const nodeName = "n1" as NodeName
 
-export const layer = (directory: string) =>
+/** With a `level`, the node begins and stays at that level. */
+export const layer = (directory: string, level?: number) =>
   Node.replicaKv({ nodeName }).pipe(
     Layer.provideMerge(Layer.mergeAll(TransportNone.layer, AdmissionAlone.layer())),
     Layer.provideMerge(Node.stores({ directory })),
     Layer.provideMerge(Layer.mergeAll(CsprngNode.layer, NodeConfigLive.layer())),
-    Node.isolatedAs({ nodeName }),
+    Node.isolatedAs({ nodeName, beginSealed: false }),
     Layer.provide(KekProviderMemory.layer({ bytes: kekBytes() })),
     // Every level above the first needs a pin.
     Layer.provide(Layer.succeed(NodeIdentity, identityOf(1))),
+    Layer.provide(heldAt(level)),
     Layer.provide(Logger.layer([]))
   )

@@ -3,22 +3,25 @@
  * the marks file, so that the trace orders it among the writes and syncs.
  *
  * The parts, in order:
- * 0. Phases 0 and 1, in a directory that does not exist yet. With an even seed, the level is raised and phase
- *    1 begins before the first write, so the state file is sealed in place.
+ * 0. Phases 0 and 1, in a directory that does not exist yet. With an even seed, phase 1 begins before the
+ *    first write, so the state file is sealed in place.
  * 1. The cutover, and then a kill while clients write.
  * 2. Phase 2 on what the kill left, and another kill.
  * 3. Phase 2, a rotation of the storage key, and a clean shutdown.
  *
  * So one restart finds a flushed state, and two replay the log. The last two parts also scrub both files
- * while clients write (SPEC §18). With an odd seed, the first scrub seals the names.
+ * while clients write (SPEC §18). With an odd seed, the first scrub seals the names. One seed in four stays
+ * at the first level until part 2, which raises it.
  *
  * `node RunProcess.ts <directory> <marks file> <seed> <writes per client> <part>`
  */
+
 import { spawn } from "node:child_process"
 import { openSync, writeSync } from "node:fs"
 import { crc32 } from "node:zlib"
 import * as Effect from "effect/Effect"
 import type * as Layer from "effect/Layer"
+import * as Level from "../../src/domain/level/Level.ts"
 import { headerOf } from "../../src/domain/names/NameKeys.ts"
 import * as StateScrub from "../../src/layers/cleanup/StateScrub.ts"
 import * as RetryPolicies from "../../src/layers/front/RetryPolicies.ts"
@@ -50,6 +53,7 @@ const flushedShare = 0.3
 const burstCount = 96
 const hasBurst = Number(seed) % 4 === 0
 const isSealedInPlace = Number(seed) % 2 === 0
+const level = Number(seed) % 4 === 1 && Number(part) < 2 ? Level.first : undefined
 
 SmallNameNodes.use({ nodeBytesMax: 128, sweepCount: 2 })
 
@@ -124,11 +128,7 @@ const during = <A, E, R>(step: Mark.Step, effect: Effect.Effect<A, E, R>) =>
 const raiseLevel = Effect.flatMap(ClusterAdmin, (admin) => admin.raiseLevel)
 
 /** The first flush gives the plaintext file its rows, so that a later write must seal it. */
-const sealInPlace = Effect.all([
-  raiseLevel,
-  flush,
-  during("sealing", Effect.andThen(enable, flush))
-])
+const sealInPlace = Effect.all([flush, during("sealing", Effect.andThen(enable, flush))])
 
 const hasNodesBesides = (keyId: number) =>
   Effect.flatMap(StateStore, ({ snapshot }) => snapshot).pipe(
@@ -197,6 +197,8 @@ const parts = [
 
 const life: Effect.Effect<unknown, unknown, Services> = parts[Number(part)]!()
 await mark({ _tag: "Opening" }).pipe(
-  Effect.andThen(Effect.provide(Effect.andThen(markOpened, life), PowerLossNode.layer(directory!))),
+  Effect.andThen(
+    Effect.provide(Effect.andThen(markOpened, life), PowerLossNode.layer(directory!, level))
+  ),
   Effect.runPromise
 )

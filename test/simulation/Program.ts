@@ -134,12 +134,7 @@ export interface Program {
     | { readonly level: number; readonly node: number; readonly atMillis: number }
     | undefined
   /** Present in a run with operators. Its nodes have the shipped time limits, and change their node keys. */
-  readonly founding?: {
-    readonly level: number
-    /** The level to which `upgrade finish` raises the cluster. */
-    readonly levelLimit: number
-    readonly isSealed: boolean
-  }
+  readonly founding?: { readonly isSealed: boolean }
 }
 
 const faultsMax = 24

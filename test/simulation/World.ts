@@ -112,7 +112,7 @@ export class World {
       },
       rebuild: program.rebuild,
       level: levelOf(program),
-      levelLimit: program.founding?.levelLimit ?? Level.newest,
+      levelLimit: Level.newest,
       keyFileOf: program.founding && ((name) => this.disk(name).keyFile()),
       above: (name) => this.rpc.layerOf(name),
       makeDisk: (name) => this.disk(name),
@@ -441,7 +441,7 @@ export class World {
   }
 }
 
-const levelOf = ({ founding, upgrade }: Program) => (founding ?? upgrade)?.level ?? Level.newest
+const levelOf = ({ upgrade }: Program) => upgrade?.level ?? Level.newest
 
 /** One entry for each founder and for each level above the first, and three that begin the encryption. */
 const foundingCountOf = (program: Program) =>

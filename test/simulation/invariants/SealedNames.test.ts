@@ -9,7 +9,6 @@ import { describe, expect, it } from "vitest"
 import * as RowChecksum from "../../../src/domain/names/RowChecksum.ts"
 import { keyText } from "../../../src/domain/state/Changes.ts"
 import type { SealedTables } from "../../../src/layers/storage/MemoryTables.ts"
-import { ClusterAdmin } from "../../../src/services/administration/ClusterAdmin.ts"
 import { StateStore } from "../../../src/services/storage/StateStore.ts"
 import { memoryNode } from "../../support/MemoryNode.ts"
 import { enableStorage, put, ready } from "../../support/NodeCalls.ts"
@@ -29,7 +28,6 @@ function sealedDisk() {
   const disk = new SimulatedDisk("n1", watch)
   const life = Effect.gen(function* () {
     yield* ready
-    yield* (yield* ClusterAdmin).raiseLevel
     yield* enableStorage
     for (const key of ["customer/ada", "customer/bob"]) yield* put(key, "value 1")
     yield* (yield* StateStore).flush

@@ -16,10 +16,11 @@ import type { Stage } from "./Tasks.ts"
 
 export interface Situation {
   readonly founding: NonNullable<Program["founding"]>
+  readonly upgrade?: Program["upgrade"]
   readonly play: (stage: Stage) => Effect.Effect<void, unknown, Scope.Scope>
 }
 
-const sealed = { isSealed: true, level: Level.newest, levelLimit: Level.newest }
+const sealed = { isSealed: true }
 
 const followersOf = ({ history, world }: Stage) =>
   namesOf(history.now).filter((name) => name !== world.cluster.leader()) as [NodeName, NodeName]
@@ -43,11 +44,16 @@ const replaceBehindCut: Situation = {
   })
 }
 
+/** Between two of the leader's own attempts, so that the operator's request raises the level. */
+const upgradeMillis = 5_000
+
 /** A member loses power after the first of several rises of the level. */
 const upgradeStopsHalfway: Situation = {
-  founding: { ...sealed, level: Level.commonToPinned },
+  founding: sealed,
+  upgrade: { level: Level.commonToPinned, node: 1, atMillis: upgradeMillis },
   play: Effect.fnUntraced(function* (stage) {
     const { faults, history, world } = stage
+    yield* world.sleepUntil(upgradeMillis)
     const [entry, victim] = followersOf(stage)
     const { level } = history.now.members
     history.listeners.push((before, after) => {
@@ -72,7 +78,7 @@ const lateRenewal: Situation = {
 
 /** A member is asked to scrub its files before it has applied the rewrite. */
 const scrubBeforeRewrite: Situation = {
-  founding: { ...sealed, isSealed: false },
+  founding: { isSealed: false },
   play: Effect.fnUntraced(function* (stage) {
     const { history, world } = stage
     const [entry, laggard] = followersOf(stage)

@@ -130,8 +130,8 @@ export const claims: { readonly [T in Operations.Tag]?: Claim<T> } = {
       purge !== undefined && (purge.stage === "finished" || purge.begunIndex > payload.begunIndex)
   },
   UpgradeFinish: {
-    holds: ({ members }, { result, world }) =>
-      members.level === result.level && result.level === world.program.founding?.levelLimit,
+    holds: ({ members }, { result }) =>
+      members.level === result.level && result.level === Level.newest,
     touches: ({ members }) => members.level
   },
   KvRaiseRevision: { holds: ({ applied }, { payload }) => applied.revision >= payload.atLeast },

@@ -46,6 +46,7 @@ export function of({ schedule, seed }: Run, selection: Selection): Plan {
   const damage = on.has("damage") ? turn : undefined
   const isDirected = isAlone && on.has("operators") && founders === 3
   const situation = isDirected ? Directed.situationOf(seed) : undefined
+  const { founding, upgrade } = situation ?? foundingOf(seed, { on, isAlone, theme, damage })
   const program: Program.Program = {
     seed,
     schedule,
@@ -55,7 +56,8 @@ export function of({ schedule, seed }: Run, selection: Selection): Plan {
     pace: { ...Program.drawn(seed, 3).pace, preVote: true, messageBytesMax: 1 << 20 },
     faults: [],
     isCopied: false,
-    founding: situation?.founding ?? foundingOf(seed, { on, isAlone, theme, damage }),
+    founding,
+    upgrade,
     rebuild: { intervalMillis: 0, retryMillis: 1_000, waitMillis: 2_000 }
   }
   const settings = {
@@ -79,16 +81,16 @@ export function of({ schedule, seed }: Run, selection: Selection): Plan {
 function foundingOf(
   seed: number,
   { damage, isAlone, on, theme }: Pick<Plan, "damage" | "isAlone" | "on" | "theme">
-): Directed.Situation["founding"] {
+): Omit<Directed.Situation, "play"> {
   const { below } = seededNumbers(seed ^ 0x09e7)
   const mayBeOlder = isAlone && on.has("operators")
-  const levelLimit = below(2) === 0 && mayBeOlder ? Level.newest - 1 : Level.newest
+  const isOld = below(2) === 0 && mayBeOlder && theme.includes("upgrade")
+  const upgradeFrom = (level: number) => ({ level, node: 1, atMillis: 0 })
   if (damage === "mixedFormats")
-    return { isSealed: true, level: Level.rowChecksums - 1, levelLimit }
-  const isOld = mayBeOlder && theme.includes("upgrade") && below(3) === 0
+    return { founding: { isSealed: true }, upgrade: upgradeFrom(Level.rowChecksums - 1) }
   const isSealed =
     (on.has("operators") && !theme.includes("encrypt")) ||
     ["otherNonce", "strayRow", "undecryptableEntry"].includes(damage ?? "") ||
     below(mayBeOlder ? 4 : 2) === 0
-  return { isSealed, level: isOld ? Level.commonToPinned : levelLimit, levelLimit }
+  return { founding: { isSealed }, upgrade: isOld ? upgradeFrom(Level.commonToPinned) : undefined }
 }
