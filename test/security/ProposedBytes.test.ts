@@ -37,10 +37,10 @@ const runs = 40
 type Call = (payload: unknown) => Effect.Effect<unknown, unknown>
 
 /** Starts a node on a memory disk, and sends it requests as another member would. */
-const startNode = Effect.gen(function* () {
+const startNodeAt = Effect.fnUntraced(function* (level?: number) {
   const members = new MemoryMembers()
   const connection = MemberConnectionMemory.layer({ members })
-  const node = yield* Layer.build(memoryNode({ disk: new MemoryDisk() }))
+  const node = yield* Layer.build(memoryNode({ disk: new MemoryDisk(), level }))
   yield* Effect.provideContext(ready, node)
   const front = Layer.provideMerge(
     MemberConnectionMemory.served({ members }),
@@ -147,7 +147,7 @@ describe("an untrusted request", () => {
     "never halts a node, whichever operation it calls with generated or boundary values",
     () =>
       Effect.gen(function* () {
-        const { node, send } = yield* startNode
+        const { node, send } = yield* startNodeAt()
         const tags = [...SealogApi.requests.keys()].filter((tag) => !withoutEntries.includes(tag))
         for (const isEncrypted of [false, true]) {
           if (isEncrypted) yield* Context.get(node, EncryptionAdmin).enableStorageEnvelope
@@ -165,7 +165,7 @@ describe("an untrusted request", () => {
     "with a lease is refused, and appends no log entry, if the cluster's format level does not support leases",
     () =>
       Effect.gen(function* () {
-        const { node, send, status } = yield* startNode
+        const { node, send, status } = yield* startNodeAt(Level.watchesAndLeases - 1)
         const { lastIndex, level } = status()
         assert.isBelow(level!, Level.watchesAndLeases)
         const write = { key: Buffer.from("k"), value: Buffer.from("v"), lease: "1e".repeat(16) }

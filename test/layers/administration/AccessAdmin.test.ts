@@ -15,7 +15,6 @@ import * as AdmissionAlone from "../../../src/layers/admission/AdmissionAlone.ts
 import * as Node from "../../../src/layers/node/Node.ts"
 import { MemoryDisk } from "../../../src/layers/storage/MemoryDisk.ts"
 import { AccessAdmin } from "../../../src/services/administration/AccessAdmin.ts"
-import { ClusterAdmin } from "../../../src/services/administration/ClusterAdmin.ts"
 import { KeyRetirement } from "../../../src/services/cleanup/KeyRetirement.ts"
 import { EncryptionAdmin } from "../../../src/services/encryption/EncryptionAdmin.ts"
 import { AppliedState } from "../../../src/services/engine/AppliedState.ts"
@@ -45,6 +44,7 @@ const nodeAt = (directory: string) =>
   Layer.fresh(
     Node.layerPeer({
       directory,
+      beginSealed: false,
       nodeName: NodeName.make("a"),
       admission: AdmissionAlone.layer({ address: undefined }),
       address: {},
@@ -132,11 +132,10 @@ it.live(
 )
 
 it.live(
-  "at format level 10, one log entry records which cluster key a client uses, and that use blocks an unforced retirement of the key",
+  "one log entry records which cluster key a client uses, and that use blocks an unforced retirement of the key",
   () =>
     Effect.gen(function* () {
       const directory = yield* temporary
-      const raise = Effect.flatMap(ClusterAdmin, ({ raiseLevel }) => raiseLevel)
       yield* Effect.gen(function* () {
         yield* ready
         const applied = yield* AppliedState
@@ -144,7 +143,6 @@ it.live(
         const sealing = (yield* NodeIdentity).sealing!
         const firstNodePin = sealing.newestPin()
         yield* enableStorage
-        yield* raise
         // The node now replaces its own key in the background. That entry must not be counted below.
         yield* until(() => nodePin() !== firstNodePin && nodePin() === sealing.newestPin())
         const admin = yield* AccessAdmin
@@ -237,7 +235,6 @@ it.effect(
       const { open, remove } = yield* AccessAdmin
       expect(yield* Effect.flip(open)).toMatchObject({ reason: "clientsLeft" })
 
-      yield* (yield* ClusterAdmin).raiseLevel
       yield* remove("app")
       const coordinator = yield* Coordinator
       const { changeAccess } = coordinator

@@ -221,7 +221,7 @@ describe("rotateDek", () => {
 
 /** Returns the services that embedders and RPC clients call, which retry temporary refusals. */
 const front = (disk: MemoryDisk) =>
-  Sealog.layerKvMemory({ disk, nodeName: NodeName.make("n1") }).pipe(
+  Sealog.layerKvMemory({ disk, nodeName: NodeName.make("n1"), beginSealed: false }).pipe(
     Layer.provide(Layer.mergeAll(kek(), Logger.layer([])))
   )
 

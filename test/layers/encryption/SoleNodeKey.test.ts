@@ -29,7 +29,10 @@ it.live(
       const run = <A, E>(call: (admin: EncryptionAdmin["Service"]) => Effect.Effect<A, E>) =>
         Effect.provide(
           Effect.flatMap(EncryptionAdmin, call),
-          Layer.provide(Sealog.layerKv({ directory, nodeName: "n1" as NodeName }), kek)
+          Layer.provide(
+            Sealog.layerKv({ directory, nodeName: "n1" as NodeName, beginSealed: false }),
+            kek
+          )
         )
       yield* run((admin) => admin.enableStorageEnvelope)
       const identity = NodeIdentityFile.layer({ directory }).pipe(

@@ -1,13 +1,14 @@
 /** SPEC §26: the scan and the comparison find damage, and only damage. */
+
 import { describe, expect, it } from "@effect/vitest"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Semaphore from "effect/Semaphore"
 import * as TestClock from "effect/testing/TestClock"
+import * as Level from "../../../src/domain/level/Level.ts"
 import type { Table } from "../../../src/domain/state/StateTransaction.ts"
 import * as ComparisonRun from "../../../src/layers/integrity/ComparisonRun.ts"
 import * as MarkResponse from "../../../src/layers/integrity/MarkResponse.ts"
-import { ClusterAdmin } from "../../../src/services/administration/ClusterAdmin.ts"
 import { Boot } from "../../../src/services/admission/Boot.ts"
 import { RaftEngine } from "../../../src/services/engine/RaftEngine.ts"
 import { MemberConnection } from "../../../src/services/front/MemberConnection.ts"
@@ -19,7 +20,7 @@ import { Watch } from "../../../src/services/requests/Watch.ts"
 import { StateStore } from "../../../src/services/storage/StateStore.ts"
 import { start } from "../../support/Fibers.ts"
 import { elected, founders, inTime, until } from "../../support/FrontedCluster.ts"
-import { cutOver, enableStorage, put, text } from "../../support/NodeCalls.ts"
+import { cutOver, enableStorage, put, raiseLevel, text } from "../../support/NodeCalls.ts"
 import type { TestClusterOptions } from "../../support/TestCluster.ts"
 
 const keyCount = 600
@@ -29,7 +30,7 @@ const filled = Effect.fnUntraced(function* (
   isSealed: boolean,
   options: Partial<TestClusterOptions> = {}
 ) {
-  const fronted = yield* elected({ level: 11, rebuild: {}, ...options })
+  const fronted = yield* elected({ rebuild: {}, ...options })
   const { at, cluster, leader } = fronted
   if (isSealed) yield* inTime(at(leader, Effect.andThen(enableStorage, cutOver)))
   const puts = Array.from({ length: keyCount }, (_, n) => put(`k${n}`, "value"))
@@ -246,16 +247,13 @@ describe("the integrity check of a cluster", () => {
     "adds row checksums after an upgrade to level 12, but not on a member whose rows differ from the others",
     () =>
       Effect.gen(function* () {
-        const { alter, check, cluster, followers, leader, storeOf } = yield* filled(false)
+        const { alter, check, cluster, followers, leader, storeOf } = yield* filled(false, {
+          level: Level.rowChecksums - 1
+        })
         const hasChecksums = () =>
           [leader, ...followers].map((name) => storeOf(name).hasChecksums())
         yield* check()
-        yield* inTime(
-          cluster.on(
-            leader,
-            ClusterAdmin.use(({ raiseLevel }) => raiseLevel)
-          )
-        )
+        yield* inTime(cluster.on(leader, raiseLevel))
         expect(hasChecksums()).toEqual([false, false, false])
         alter(followers[1], "k1", flipLast)
         yield* check()

@@ -1,4 +1,5 @@
 /** Tests whole nodes over real sockets, with a log that is compacted early (SPEC §9, §15, §16). */
+
 import { expect, it } from "@effect/vitest"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
@@ -20,8 +21,10 @@ import * as TelemetryLive from "../../../src/layers/telemetry/TelemetryLive.ts"
 import { Applier } from "../../../src/services/engine/Applier.ts"
 import { RaftEngine } from "../../../src/services/engine/RaftEngine.ts"
 import { KvStore } from "../../../src/services/requests/KvStore.ts"
+import { NodeIdentity } from "../../../src/services/storage/NodeIdentity.ts"
 import { until } from "../../contracts/Transport.ts"
 import { replicaKvOver } from "../../support/MemoryNode.ts"
+import { identityOf } from "../../support/NodeIdentities.ts"
 
 const settings = NodeConfigLive.layer({
   tickMillis: 20,
@@ -39,6 +42,7 @@ const nodeLayer = (list: BootstrapList.BootstrapList, at: number, disk: MemoryDi
   return replicaKvOver({ nodeName, peers }).pipe(
     Layer.provide(Layer.provide(admission, telemetry)),
     Layer.provide(NodeMemory.stores({ disk })),
+    Layer.provide(Layer.succeed(NodeIdentity, identityOf(at + 1))),
     Layer.provide(Layer.mergeAll(KekProviderNone.layer, CsprngNode.layer, settings)),
     Node.isolated
   )

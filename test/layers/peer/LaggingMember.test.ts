@@ -2,6 +2,7 @@
  * SPEC §9: a member is killed before it applies the entry that sets the pins. It must catch up from members
  * at the newest level, although it knows no pins and has no vouchers.
  */
+
 import { expect, it } from "@effect/vitest"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
@@ -22,15 +23,14 @@ import * as MemberChallengeSocket from "../../../src/layers/peer/MemberChallenge
 import * as TransportSocket from "../../../src/layers/peer/TransportSocket.ts"
 import { MemoryDisk } from "../../../src/layers/storage/MemoryDisk.ts"
 import * as TelemetryLive from "../../../src/layers/telemetry/TelemetryLive.ts"
-import { ClusterAdmin } from "../../../src/services/administration/ClusterAdmin.ts"
-import { Admission } from "../../../src/services/admission/Admission.ts"
 import { Applier } from "../../../src/services/engine/Applier.ts"
 import { RaftEngine } from "../../../src/services/engine/RaftEngine.ts"
 import { Transport } from "../../../src/services/peer/Transport.ts"
 import { KvStore } from "../../../src/services/requests/KvStore.ts"
 import { NodeIdentity } from "../../../src/services/storage/NodeIdentity.ts"
 import { until } from "../../contracts/Transport.ts"
-import { replicaKvOver } from "../../support/MemoryNode.ts"
+import { heldAt, replicaKvOver } from "../../support/MemoryNode.ts"
+import { raiseLevel } from "../../support/NodeCalls.ts"
 import { identityOf } from "../../support/NodeIdentities.ts"
 
 const settings = NodeConfigLive.layer({ peerBackoffMillis: { min: 1, max: 50 } })
@@ -55,14 +55,6 @@ const transportAt = (listen: BootstrapList.BootstrapList[number]["address"], hea
     Layer.provide(TransportSocket.layer({ listen, clientEndpoint: Effect.succeed(undefined) }))
   )
 
-/** Starts the cluster at the first level, like a cluster whose founders had no node keys. */
-const withoutLevels = Layer.effect(
-  Admission,
-  Effect.map(Admission, ({ admit }) => ({
-    admit: (node) => Effect.map(admit(node), (admitted) => ({ ...admitted, level: Level.first }))
-  }))
-)
-
 const nodeLayer = (
   list: BootstrapList.BootstrapList,
   at: number,
@@ -71,14 +63,14 @@ const nodeLayer = (
 ) => {
   const { address, nodeName } = list[at]!
   const telemetry = TelemetryLive.layer({ nodeName, groupId: Node.groupId })
-  const bootstrap = AdmissionBootstrap.layer({ list, own: nodeName, hasKek: false })
-  const admission = Layer.provide(withoutLevels, bootstrap)
+  const admission = AdmissionBootstrap.layer({ list, own: nodeName, hasKek: false })
   const peers = Layer.merge(transportAt(address, hearing), MemberChallengeSocket.layer)
   return replicaKvOver({ nodeName, peers }).pipe(
     Layer.provide(Layer.provide(admission, telemetry)),
     Layer.provide(NodeMemory.stores({ disk })),
     Layer.provide(Layer.succeed(NodeIdentity, identityOf(at + 1))),
     Layer.provide(Layer.mergeAll(KekProviderNone.layer, CsprngNode.layer, settings)),
+    Layer.provide(heldAt(Level.first)),
     Layer.provide(Logger.layer([])),
     Node.isolated
   )
@@ -89,7 +81,7 @@ const open = Effect.fnUntraced(function* (...of: Parameters<typeof nodeLayer>) {
   const scope = yield* Effect.acquireRelease(Scope.make(), (scope) => Scope.close(scope, Exit.void))
   const context = yield* Layer.buildWithScope(nodeLayer(...of), scope)
   return {
-    admin: Context.get(context, ClusterAdmin),
+    raise: Effect.provideContext(raiseLevel, context),
     applier: Context.get(context, Applier),
     engine: Context.get(context, RaftEngine),
     store: Context.get(context, KvStore),
@@ -122,7 +114,7 @@ it.live(
         yield* until(() => lagging.applier.position.index >= leader.applier.position.index)
 
         founders[at]!.hearing.isDeaf = true
-        expect(yield* leader.admin.raiseLevel).toMatchObject({ level: Level.newest })
+        expect(yield* leader.raise).toMatchObject({ level: Level.newest })
         expect(lagging.applier.members.level).toBe(1)
         yield* lagging.stop
 

@@ -26,7 +26,7 @@ import { kek } from "../../support/MemoryNode.ts"
 
 const mebibyte = 2 ** 20
 const reserveBytes = 256 * mebibyte
-const encrypt = runProcedure(NodeProcedures.encryptEverything({ raiseLevel: true }))
+const encrypt = runProcedure(NodeProcedures.encryptEverything())
 const status = NodeStatus.useSync(({ read }) => read())
 const fill = Effect.forEach(
   Array.from({ length: 300 }, (_, at) => at),
@@ -48,7 +48,10 @@ const plaintextCluster = Effect.gen(function* () {
   const cluster = new MemoryCluster(names)
   const start = Effect.forEach(
     names,
-    (name) => Layer.build(Member.layerKvMemory({ cluster, nodeName: NodeName.make(name) })),
+    (name) =>
+      Layer.build(
+        Member.layerKvMemory({ cluster, nodeName: NodeName.make(name), beginSealed: false })
+      ),
     { concurrency: "unbounded" }
   )
   yield* Effect.flatMap(start, ([first]) => Effect.provide(fill, first!)).pipe(
@@ -93,7 +96,12 @@ it.effect(
     const warnings: Array<string> = []
     const disk = new MemoryDisk()
     const node = (storeBytesMax: number) =>
-      Sealog.layerKvMemory({ disk, nodeName: NodeName.make("n1"), settings: { storeBytesMax } })
+      Sealog.layerKvMemory({
+        disk,
+        nodeName: NodeName.make("n1"),
+        settings: { storeBytesMax },
+        beginSealed: false
+      })
     return Effect.gen(function* () {
       const { dataBytes, level } = yield* Effect.andThen(fill, status).pipe(
         Effect.provide(Layer.provide(node(0), KekProviderNone.layer))

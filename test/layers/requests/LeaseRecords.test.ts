@@ -4,10 +4,7 @@ import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import * as TestClock from "effect/testing/TestClock"
 import { LeaseId } from "../../../src/domain/Ids.ts"
-import * as Level from "../../../src/domain/level/Level.ts"
 import { MemoryDisk } from "../../../src/layers/storage/MemoryDisk.ts"
-import { ClusterAdmin } from "../../../src/services/administration/ClusterAdmin.ts"
-import { LevelLimit } from "../../../src/services/administration/LevelLimit.ts"
 import { RaftEngine } from "../../../src/services/engine/RaftEngine.ts"
 import { NodeConfig } from "../../../src/services/node/NodeConfig.ts"
 import { Leases } from "../../../src/services/requests/Leases.ts"
@@ -22,9 +19,7 @@ const grant = (id: number, ttlMillis: number) =>
   Effect.flatMap(Leases, (leases) => leases.grant({ leaseId: idOf(id), ttlMillis }))
 const keep = (id: number) => Effect.flatMap(Leases, (leases) => leases.keepAlive(idOf(id)))
 const list = Effect.flatMap(Leases, (leases) => leases.list)
-const raise = Effect.flatMap(ClusterAdmin, (admin) => admin.raiseLevel)
 const names = ["n1", "n2", "n3"]
-const timed = Effect.provideService(LevelLimit, Level.timedLeases)
 
 const pass = Effect.fnUntraced(function* (millis: number) {
   for (let at = 0; at < millis; at += 50) {
@@ -33,14 +28,13 @@ const pass = Effect.fnUntraced(function* (millis: number) {
   }
 })
 
-/** Three members at the level that records times, and who leads. */
+/** Three members and their leader. */
 const founded = Effect.gen(function* () {
   const cluster = new TestCluster({ founders: names })
   yield* Effect.addFinalizer(() => Effect.forEach(cluster.openNames, (name) => cluster.stop(name)))
   yield* inTime(cluster.startAll())
   yield* until(() => cluster.readyLeader() !== undefined)
   const leader = cluster.readyLeader()!
-  yield* inTime(cluster.on(leader, raise))
   return { cluster, leader }
 })
 
@@ -110,12 +104,11 @@ describe("a lease whose remaining time was recorded in the log", () => {
     const disk = new MemoryDisk()
     return Effect.gen(function* () {
       yield* ready
-      yield* raise
       yield* grant(1, 5_000)
       disk.freeBytes = (yield* NodeConfig).freeBytesMin
       yield* pass(3_000)
       expect(yield* keep(1)).toEqual({ ttlMillis: 5_000 })
-    }).pipe(Effect.provide(memoryNode({ disk })), timed)
+    }).pipe(Effect.provide(memoryNode({ disk })))
   })
 
   it.effect(
@@ -123,7 +116,6 @@ describe("a lease whose remaining time was recorded in the log", () => {
     () =>
       Effect.gen(function* () {
         yield* ready
-        yield* raise
         const ids = Array.from({ length: 1_100 }, (_, at) => at + 1)
         yield* Effect.forEach(ids, (id) => grant(id, 5_000), { concurrency: 256 })
         yield* pass(3_000)
@@ -136,7 +128,7 @@ describe("a lease whose remaining time was recorded in the log", () => {
         expect(turnCount).toBeLessThan(100)
         // The first renewal does not wait for others, and an entry holds 1,024 leases.
         expect(engine.status().lastIndex - lastIndex).toBeOneOf([2, 3])
-      }).pipe(Effect.provide(memoryNode({ disk: new MemoryDisk() })), timed)
+      }).pipe(Effect.provide(memoryNode({ disk: new MemoryDisk() })))
   )
 
   it.effect("can be renewed after the entry of an earlier renewal has failed", () =>
@@ -150,7 +142,7 @@ describe("a lease whose remaining time was recorded in the log", () => {
       expect(failure).toMatchObject({ _tag: "ProposalTimedOut" })
       cluster.network.fate = () => [0]
       expect(yield* inTime(cluster.on(leader, keep(1)))).toEqual({ ttlMillis: 30_000 })
-    }).pipe(timed)
+    })
   )
 
   it.effect(
@@ -175,36 +167,32 @@ describe("a lease whose remaining time was recorded in the log", () => {
         yield* until(() => cluster.readyLeader() !== undefined)
         yield* pass(askedAt + 4_500 - (yield* Clock.currentTimeMillis))
         expect(yield* inTime(cluster.on(cluster.readyLeader()!, list))).toHaveLength(1)
-      }).pipe(timed)
+      })
   )
 
   it.effect(
     "does not expire early if a re-elected leader still has a renewal pending from its earlier term",
     () =>
-      timed(
-        deposedAndBack({
-          ttlMillis: 8_000,
-          silentMillis: 4_500,
-          askedTimes: 8,
-          kept: 2,
-          keptBefore: false,
-          isAskedAtOnce: true
-        })
-      )
+      deposedAndBack({
+        ttlMillis: 8_000,
+        silentMillis: 4_500,
+        askedTimes: 8,
+        kept: 2,
+        keptBefore: false,
+        isAskedAtOnce: true
+      })
   )
 
   it.effect(
     "does not expire early if another leader renewed it between two terms of the same leader",
     () =>
-      timed(
-        deposedAndBack({
-          ttlMillis: 5_000,
-          silentMillis: 3_000,
-          askedTimes: 6,
-          kept: 3,
-          keptBefore: true,
-          isAskedAtOnce: false
-        })
-      )
+      deposedAndBack({
+        ttlMillis: 5_000,
+        silentMillis: 3_000,
+        askedTimes: 6,
+        kept: 3,
+        keptBefore: true,
+        isAskedAtOnce: false
+      })
   )
 })

@@ -7,8 +7,6 @@ import { LeaseId, type Pin } from "../../../src/domain/Ids.ts"
 import * as Limits from "../../../src/domain/Limits.ts"
 import * as Level from "../../../src/domain/level/Level.ts"
 import { MemoryDisk } from "../../../src/layers/storage/MemoryDisk.ts"
-import { ClusterAdmin } from "../../../src/services/administration/ClusterAdmin.ts"
-import { LevelLimit } from "../../../src/services/administration/LevelLimit.ts"
 import { KvStore } from "../../../src/services/requests/KvStore.ts"
 import { Leases } from "../../../src/services/requests/Leases.ts"
 import { RequestCaller } from "../../../src/services/rpc/RequestCaller.ts"
@@ -47,18 +45,23 @@ describe("a lease (SPEC §23)", () => {
     }).pipe(Effect.provide(memoryNode({ disk: new MemoryDisk() })))
   )
 
-  it.effect("lives as long as it is renewed, and renewals write no log entry", () =>
+  it.effect("lives as long as it is renewed, and early renewals write no log entry", () =>
     Effect.gen(function* () {
       yield* ready
       const { grant, keepAlive, list } = yield* Leases
       yield* grant({ leaseId, ttlMillis })
       yield* put("a")
       const before = (yield* entriesOf).length
-      for (let times = 0; times < 10; times++) {
-        yield* pass(ttlMillis - 1_000)
-        expect(yield* keepAlive(leaseId)).toEqual({ ttlMillis })
-      }
+      const renewEvery = Effect.fnUntraced(function* (millis: number) {
+        for (let times = 0; times < 10; times++) {
+          yield* pass(millis)
+          expect(yield* keepAlive(leaseId)).toEqual({ ttlMillis })
+        }
+      })
+      // After a longer silence, the leader records the remaining time.
+      yield* renewEvery(ttlMillis / 5)
       expect(yield* entriesOf).toHaveLength(before)
+      yield* renewEvery(ttlMillis - 1_000)
       expect(yield* list).toEqual([{ leaseId, ttlMillis, keyCount: 1, remainingMillis: ttlMillis }])
       yield* pass(ttlMillis + 500)
       expect(yield* Effect.flip(keepAlive(leaseId))).toMatchObject({ _tag: "LeaseUnknown" })
@@ -117,39 +120,42 @@ describe("a lease (SPEC §23)", () => {
       }).pipe(Effect.provide(memoryNode({ disk: new MemoryDisk() })))
   )
 
-  it.effect("gets its full TTL again under a new leader", () => {
-    const disk = new MemoryDisk()
-    return Effect.gen(function* () {
-      yield* Effect.gen(function* () {
-        yield* ready
-        const { grant } = yield* Leases
-        yield* grant({ leaseId, ttlMillis })
-        yield* put("a")
-        yield* pass(ttlMillis - 1_000)
-      }).pipe(Effect.provide(memoryNode({ disk })), Effect.scoped)
-      yield* Effect.gen(function* () {
-        yield* ready
-        yield* pass(ttlMillis - 1_000)
-        expect(yield* isThere("a")).toBe(true)
-        yield* pass(1_500)
-        expect(yield* isThere("a")).toBe(false)
-      }).pipe(Effect.provide(memoryNode({ disk })), Effect.scoped)
-    })
-  })
+  it.effect.each([
+    { level: Level.newest, silentMillis: 2_000 },
+    { level: Level.timedLeases - 1, silentMillis: ttlMillis - 1_000 }
+  ])(
+    "gets its full TTL again under a new leader if no remaining time was recorded (level $level)",
+    ({ level, silentMillis }) => {
+      const disk = new MemoryDisk()
+      return Effect.gen(function* () {
+        yield* Effect.gen(function* () {
+          yield* ready
+          const { grant, keepAlive } = yield* Leases
+          yield* grant({ leaseId, ttlMillis })
+          yield* put("a")
+          yield* keepAlive(leaseId)
+          yield* pass(silentMillis)
+        }).pipe(Effect.provide(memoryNode({ disk, level })), Effect.scoped)
+        yield* Effect.gen(function* () {
+          yield* ready
+          yield* pass(ttlMillis - 1_000)
+          expect(yield* isThere("a")).toBe(true)
+          yield* pass(1_500)
+          expect(yield* isThere("a")).toBe(false)
+        }).pipe(Effect.provide(memoryNode({ disk, level })), Effect.scoped)
+      })
+    }
+  )
 
   it.effect("expires despite frequent leader changes, but never before its promised TTL", () => {
     const disk = new MemoryDisk()
     const termMillis = 2_000
     /** One node that leads for a while, as often as that is asked for. */
-    const led = <A, E>(use: Effect.Effect<A, E, Leases | KvStore | ClusterAdmin>) =>
-      Effect.andThen(ready, use).pipe(
-        Effect.provide(memoryNode({ disk })),
-        Effect.provideService(LevelLimit, Level.timedLeases)
-      )
+    const led = <A, E>(use: Effect.Effect<A, E, Leases | KvStore>) =>
+      Effect.andThen(ready, use).pipe(Effect.provide(memoryNode({ disk })))
     return Effect.gen(function* () {
       yield* led(
         Effect.gen(function* () {
-          yield* (yield* ClusterAdmin).raiseLevel
           const { grant } = yield* Leases
           yield* grant({ leaseId, ttlMillis })
           yield* put("silent")

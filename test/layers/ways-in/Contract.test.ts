@@ -25,7 +25,6 @@ import * as Endpoints from "../../../src/layers/client/Endpoints.ts"
 import * as KvStoreClient from "../../../src/layers/client/KvStoreClient.ts"
 import * as WatchClient from "../../../src/layers/client/WatchClient.ts"
 import * as ByteArguments from "../../../src/layers/decorators/ByteArguments.ts"
-import { ClusterAdmin } from "../../../src/services/administration/ClusterAdmin.ts"
 import { kek } from "../../support/MemoryNode.ts"
 import { temporaryDirectory } from "../../support/ProcessSealog.ts"
 import { seededNumbers } from "../../support/SeededNumbers.ts"
@@ -217,7 +216,6 @@ const brief = (data: object): string =>
 
 const check = Effect.fnUntraced(function* (way: Ways.Way, stepsOf: typeof allSteps) {
   const [store, watch, leases] = yield* Effect.all([KvStore, Watch, Leases])
-  yield* (yield* ClusterAdmin).raiseLevel
   yield* watch.keep({})
   const { leaseId } = yield* leases.grant({
     leaseId: LeaseId.make("ab".repeat(16)),
