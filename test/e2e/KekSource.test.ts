@@ -1,5 +1,5 @@
 /** SPEC §14: `sealog encryption enable` checks every member's KEK before it writes anything. */
-import { copyFileSync, existsSync, readFileSync, rmSync, writeFileSync } from "node:fs"
+import { copyFileSync, existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
@@ -40,7 +40,7 @@ describe("sealog encryption enable", () => {
   )
 
   it.live(
-    "is refused if a KEK file was replaced under a running node, until every member has restarted with the new KEK",
+    "is refused while a member's KEK file is replaced, deleted or copied into its data directory",
     () =>
       Effect.gen(function* () {
         const all = yield* ProcessCluster.places(3)
@@ -68,16 +68,23 @@ describe("sealog encryption enable", () => {
 
         yield* Effect.forEach([1, 2], restart)
         rmSync(files[1]!)
+        yield* assertRefusedAt(all, /\(n2: its KEK source fails/)
+        copyFileSync(newKek, files[1]!)
+
+        const copies = all.map(({ directory }) => join(directory, "kek"))
+        for (const copy of copies) copyFileSync(newKek, copy)
+        yield* assertRefusedAt(all, /n1: its data directory holds.*n2: its data.*n3: its data/)
+        for (const copy of copies) rmSync(copy)
+
         const backup = join(folder, "backup")
         const { code, stderr } = yield* enableAt(all[0]!, backup)
         assert.strictEqual(code, 0, stderr)
-        assert.match(stderr, /warning: the KEK source of n2 was not checked/)
         yield* Process.succeed("snapshot", "verify", backup, "--kek-file", newKek)
       })
   )
 
   it.live(
-    "tries a rejected PIN once on each member, and keeps checking a source that answers, also through a follower",
+    "tries a rejected PIN once on each member and refuses, also as a single step through a follower",
     () =>
       Effect.gen(function* () {
         const all = yield* ProcessCluster.places(3)
@@ -97,13 +104,33 @@ describe("sealog encryption enable", () => {
         yield* Process.succeed("leader", "transfer", "n1", ...ProcessCluster.socketOf(all[0]!))
         for (const name of ["n1", "n2", "n3", "n1.rejects", "n2.rejects"])
           writeFileSync(at(name), "")
-        const { code, stderr } = yield* enableAt(all[1]!, at("backup"))
-        assert.strictEqual(code, 0, stderr)
-        assert.lengthOf(stderr.match(/KEK source of n1, n2 was not checked/g)!, 1)
-        assert.deepStrictEqual(
-          all.map(({ nodeName }) => readFileSync(at(nodeName)).length),
-          [1, 1, 2]
-        )
+        const attemptCounts = () => all.map(({ nodeName }) => readFileSync(at(nodeName)).length)
+        const refusal = /\(n1: its KEK source fails.*n2: its KEK source fails/
+        yield* assertRefusedAt([all[1]!], refusal)
+        assert.deepStrictEqual(attemptCounts(), [1, 1, 1])
+        const step = ["encryption", "enable-storage-envelope", ...ProcessCluster.socketOf(all[1]!)]
+        assert.match((yield* Process.sealog(...step)).stderr, refusal)
+        assert.deepStrictEqual(attemptCounts(), [2, 2, 2])
       })
   )
 })
+
+it.live(
+  "a new node that would found a cluster with others refuses a KEK in its data directory",
+  () =>
+    Effect.gen(function* () {
+      const { all, kekFile } = yield* ProcessCluster.setUp(2)
+      const environment = { SEALOG_BEGIN_IN_PLAINTEXT: "false" }
+      for (const place of all) {
+        const inside = join(place.directory, "kek")
+        mkdirSync(place.directory, { mode: 0o700 })
+        copyFileSync(kekFile, inside)
+        const flags = [...ProcessCluster.bootstrapFlags(all), "--kek-file", inside]
+        const { code, stderr } = yield* (yield* ProcessCluster.startAt(place, flags, {
+          environment
+        })).end
+        assert.notStrictEqual(code, 0)
+        assert.match(stderr, /data directory holds the KEK/)
+      }
+    })
+)

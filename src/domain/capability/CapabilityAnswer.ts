@@ -38,7 +38,7 @@ export interface CapabilityAnswer extends WriterIdentity.WriterIdentity {
   /**
    * Whether the node has a KEK.
    * - `off`: no KEK is configured.
-   * - `withoutKek`: the KEK source returned no key.
+   * - `withoutKek`: the KEK source returned no key. With a proof: the data directory holds the KEK.
    * - `ready`: the node has a KEK.
    */
   readonly encryption: "off" | "withoutKek" | "ready"

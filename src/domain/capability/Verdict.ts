@@ -13,6 +13,7 @@ import * as Limits from "../Limits.ts"
 import type { CapabilityAnswer } from "./CapabilityAnswer.ts"
 import * as Formats from "./Formats.ts"
 import type { CapabilityReason, IdentityDifference, UnreachableDetail } from "./Reason.ts"
+import * as SourceProbe from "./SourceProbe.ts"
 
 /** The node that was challenged. `member` is `undefined` for a node that is waiting to join. */
 export interface ChallengedNode extends WriterIdentity {
@@ -60,6 +61,22 @@ export const judgeLevel = (
   answer,
   reason: identityReason(node, answer, Formats.ofLevel(level))
 })
+
+/**
+ * Rewords the verdict on a member that was probed before the first data keys. The member has just passed the
+ * check with its loaded KEK, so the reason is about its source. `withoutKek` together with a proof means that
+ * the source works, but the member's data directory holds the KEK.
+ */
+export function ofFirstProbe(report: Report): Report {
+  const { answer, reason } = report
+  if (answer === undefined) return report
+  if (!SourceProbe.isUnderstoodBy(answer.softwareVersion)) return { ...report, reason: undefined }
+  if (reason?._tag === "KeyNotHeld")
+    return { ...report, reason: { ...reason, isSourceChanged: true } }
+  if (reason?._tag !== "KekMissing") return report
+  const problem = answer.proofs.length === 0 ? "sourceFails" : "inDataDirectory"
+  return { ...report, reason: { ...reason, problem } }
+}
 
 /** Returns the nodes that failed the capability check. */
 export const refused = (reports: ReadonlyArray<Pick<Report, "nodeName" | "reason">>) =>

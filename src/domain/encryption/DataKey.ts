@@ -17,7 +17,6 @@ import { invariant } from "../Invariant.ts"
 import { KekUnavailable } from "./Errors.ts"
 import * as KeySlot from "./KeySlot.ts"
 import * as Nonce from "./Nonce.ts"
-import * as WipedBytes from "./WipedBytes.ts"
 
 /** A data key seals either values in the state store or entries in the log, never both. */
 export type KeyPurpose = "storage" | "raft"
@@ -142,16 +141,16 @@ export class KeyEncryptionKey extends SecretKey {
     const bytes = Redacted.isRedacted(source) ? Redacted.value(source) : source
     const detail = `${bytes.length} bytes`
     if (bytes.length !== keyBytes) throw unusable({ reason: "wrongSize", detail })
-    const zeros = WipedBytes.observe(bytes)
-    if (zeros !== undefined && zeroedBuffers.has(bytes)) {
+    const isZeros = bytes.every((byte) => byte === 0)
+    if (isZeros && zeroedBuffers.has(bytes)) {
       throw unusable({
         reason: "missing",
         detail: "these bytes were zeroed when another key was created from them; pass a fresh copy"
       })
     }
     super(bytes)
-    if (zeros === undefined) zeroedBuffers.add(bytes)
-    else zeroKeks.set(this, zeros)
+    if (isZeros) zeroKeks.add(this)
+    else zeroedBuffers.add(bytes)
   }
 
   /**
@@ -183,10 +182,10 @@ export class KeyEncryptionKey extends SecretKey {
  */
 const zeroedBuffers = new WeakSet<Uint8Array>()
 
-const zeroKeks = new WeakMap<KeyEncryptionKey, WipedBytes.Zeros>()
+const zeroKeks = new WeakSet<KeyEncryptionKey>()
 
-/** Says why a KEK is all zeros, if it is. Such a KEK must still open the stores that it has encrypted. */
-export const zerosOf = (kek: KeyEncryptionKey): WipedBytes.Zeros | undefined => zeroKeks.get(kek)
+/** Whether a KEK is all zeros. Such a KEK must still open the stores that it has encrypted. */
+export const isAllZeros = (kek: KeyEncryptionKey): boolean => zeroKeks.has(kek)
 
 const unusable = (problem: Pick<KekUnavailable, "reason" | "detail">) =>
   new KekUnavailable({ source: "the bytes given", ...problem })

@@ -14,12 +14,15 @@ import type { Challenge } from "../../domain/capability/Challenge.ts"
 import * as Formats from "../../domain/capability/Formats.ts"
 import type { Subject } from "../../domain/capability/Proof.ts"
 import * as SourceProbe from "../../domain/capability/SourceProbe.ts"
+import type { KekUnavailable } from "../../domain/encryption/Errors.ts"
 import type { WriterIdentity } from "../../domain/encryption/WriterIdentity.ts"
 import type { Pin } from "../../domain/Ids.ts"
 import { version } from "../../domain/Version.ts"
 import { Boot } from "../../services/admission/Boot.ts"
 import { Capability } from "../../services/encryption/Capability.ts"
 import { Keystore } from "../../services/encryption/Keystore.ts"
+import { Sidecar } from "../../services/engine/Sidecar.ts"
+import { DataDirectory } from "../../services/storage/DataDirectory.ts"
 import { NodeIdentity } from "../../services/storage/NodeIdentity.ts"
 import * as RunningClock from "../runtime/RunningClock.ts"
 
@@ -29,16 +32,18 @@ interface Responder extends WriterIdentity {
   readonly newestEpoch: Boot["Service"]["newestEpoch"]
   /** Returns the hash of the node's public key, or `undefined` for a node that never has peers. */
   readonly pin: () => Pin | undefined
+  /** Fails if no encryption may begin, because the data directory holds the KEK. */
+  readonly checkDirectory?: Effect.Effect<void, KekUnavailable>
 }
 
 /** Builds the service for a member, or for a node that is waiting to join. */
 export const answering = (
   keystore: Keystore["Service"],
-  { incarnation, member, newestEpoch, nodeName, pin }: Responder
+  { checkDirectory = Effect.void, incarnation, member, newestEpoch, nodeName, pin }: Responder
 ): Capability["Service"] => ({
   answer: ({ asksPin, keys, requestId, ...question }) =>
     Effect.map(
-      prove(keystore, { ...question, nodeName, incarnation }, keys),
+      prove(keystore, { ...question, nodeName, incarnation }, keys, checkDirectory),
       ({ encryption, proofs }) => {
         const raft = keys.find(({ purpose }) => purpose === "raft")
         const { epoch, takenBy } = raft ? newestEpoch(raft.id) : noEpoch
@@ -62,11 +67,12 @@ export const answering = (
 
 type Evidence = Pick<CapabilityAnswer, "encryption" | "proofs">
 
-/** Proves the keys of a challenge. If the KEK source fails during a probe, the node reports `withoutKek`. */
+/** Proves the keys of a challenge. If the source or the directory fails a probe, it reports `withoutKek`. */
 const prove = (
   keystore: Keystore["Service"],
   subject: Subject,
-  keys: Challenge["keys"]
+  keys: Challenge["keys"],
+  checkDirectory: Effect.Effect<void, KekUnavailable>
 ): Effect.Effect<Evidence> => {
   const evidenceOf = (proofs: Evidence["proofs"]): Evidence => ({
     encryption: keystore.encryption,
@@ -79,7 +85,14 @@ const prove = (
     duration: SourceProbe.sourceMillisMax,
     orElse: () => Effect.fail({ message: `no answer within ${SourceProbe.sourceMillisMax} ms` })
   }).pipe(
-    Effect.map(evidenceOf),
+    Effect.flatMap((proofs) =>
+      checkDirectory.pipe(
+        Effect.as(evidenceOf(proofs)),
+        Effect.catch(({ message }) =>
+          Effect.as(Effect.logWarning(message), { encryption: "withoutKek", proofs } as const)
+        )
+      )
+    ),
     // The exception of a program's own provider could hold a secret, so it is not logged.
     Effect.catchDefect(() => Effect.fail({ message: "its provider threw an exception" })),
     Effect.tapError(({ message }) =>
@@ -112,8 +125,17 @@ const make = Effect.gen(function* () {
   const keystore = yield* Keystore
   const { clusterId, incarnation, memberId: id, newestEpoch, nodeName } = yield* Boot
   const member = { clusterId, id }
+  const sidecar = Option.getOrUndefined(yield* Effect.serviceOption(Sidecar))
+  const directory = Option.getOrUndefined(yield* Effect.serviceOption(DataDirectory))
+  // A store that has data keys must still be able to replace its KEK.
+  const checkDirectory = Effect.suspend(() =>
+    directory === undefined || sidecar?.state().keys.length !== 0
+      ? Effect.void
+      : (keystore.checkDirectory?.(directory.path) ?? Effect.void)
+  )
+  const pin = yield* ownPin
   return Capability.of(
-    answering(keystore, { nodeName, incarnation, member, newestEpoch, pin: yield* ownPin })
+    answering(keystore, { nodeName, incarnation, member, newestEpoch, pin, checkDirectory })
   )
 })
 

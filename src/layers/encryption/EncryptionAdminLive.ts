@@ -79,13 +79,12 @@ const make = Effect.gen(function* () {
     const before = sidecar.state().storageEnvelopeIndex
     if (before !== 0) return { index: before, wasAlreadyActive: true }
     yield* gate.check
-    const uncheckedKeks = yield* gate.checkSources
+    yield* gate.checkSources
     if (sidecar.state().keys.length === 0) yield* bootstrap(term, turn)
     const outcome = yield* propose(term, turn)
     const index = sidecar.state().storageEnvelopeIndex
     invariant(index !== 0, `the storage envelope is enabled (outcome: ${outcome._tag})`)
-    const wasAlreadyActive = outcome._tag === "AlreadyActive"
-    return { index, wasAlreadyActive, ...(uncheckedKeks.length > 0 && { uncheckedKeks }) }
+    return { index, wasAlreadyActive: outcome._tag === "AlreadyActive" }
   })
   return EncryptionAdmin.of({
     ...rotation,

@@ -8,6 +8,7 @@
  * Proof: `test/layers/encryption/KekProviderCommand.test.ts`.
  */
 import { spawn } from "node:child_process"
+import { statSync } from "node:fs"
 import type { Socket } from "node:net"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
@@ -148,6 +149,16 @@ const decodeKek = (content: Buffer): Result.Result<KeyEncryptionKey, Unusable> =
 }
 
 /**
+ * Whether a word of the command is the path of a named pipe. A second read of a pipe would hang, or take the
+ * KEK that was meant for the next start. A path in `/dev` means another file to the command than to the node.
+ */
+const hasPipe = (command: string): boolean =>
+  command
+    .split(/[\s"'<>|;&()=]+/)
+    .filter((word) => !word.startsWith("/dev/") || word.startsWith("/dev/shm/"))
+    .some((word) => Result.getOrUndefined(Result.try(() => statSync(word)))?.isFIFO() === true)
+
+/**
  * Provides the KEK that a command prints, so that any key manager with a command-line tool can hold the KEK.
  * Loading fails with `KekUnavailable` if the command fails, times out, or does not print a key.
  */
@@ -165,8 +176,9 @@ export const layer = (options: Options): Layer.Layer<KekProvider> => {
     detail: `no answer in ${timeoutMillis} ms`,
     isTemporary: true
   }
-  return Layer.succeed(KekProvider, {
+  return Layer.sync(KekProvider, () => ({
     source,
+    isFixed: hasPipe(options.command),
     load: runCommand(options).pipe(
       (answer) =>
         RunningClock.timeoutOrElse(answer, {
@@ -176,5 +188,5 @@ export const layer = (options: Options): Layer.Layer<KekProvider> => {
       Effect.flatMap((content) => Effect.fromResult(decodeKek(content))),
       Effect.mapError((problem) => new KekUnavailable({ source, ...problem }))
     )
-  })
+  }))
 }

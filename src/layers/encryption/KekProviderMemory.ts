@@ -11,7 +11,6 @@ import * as Result from "effect/Result"
 import { KeyEncryptionKey, keyBytes } from "../../domain/encryption/DataKey.ts"
 import { KekUnavailable } from "../../domain/encryption/Errors.ts"
 import * as KekContent from "../../domain/encryption/KekContent.ts"
-import * as WipedBytes from "../../domain/encryption/WipedBytes.ts"
 import { KekProvider } from "../../services/encryption/KekProvider.ts"
 
 /** Holds a KEK that your program has already loaded. */
@@ -25,21 +24,15 @@ export interface Options {
  * fails with `KekUnavailable` if the length is wrong.
  *
  * Wipe the bytes only after the last node has started. Creating a layer or a `ManagedRuntime` starts no node.
- * A node that finds the bytes wiped refuses to begin an encryption, with `KekUnavailable`.
+ * No encryption on a disk or in a database begins under zeros: it fails with `KekUnavailable`.
  */
-export const layer = ({ bytes }: Options): Layer.Layer<KekProvider> => {
-  // A copy would survive an early wipe, but could not open a store that is already encrypted under the zeros.
-  // Unusable input is reported by `load`.
-  Result.try(() => {
-    const value = Redacted.isRedacted(bytes) ? Redacted.value(bytes) : bytes
-    if (typeof value !== "string") WipedBytes.observe(value)
-  })
-  return Layer.succeed(KekProvider, {
+export const layer = ({ bytes }: Options): Layer.Layer<KekProvider> =>
+  Layer.succeed(KekProvider, {
     source,
     isFixed: true,
+    // A copy would survive an early wipe, but could not open a store that is encrypted under the zeros.
     load: Effect.suspend(() => Effect.fromResult(keyOf(bytes)))
   })
-}
 
 /** Like {@link layer}, but reads the key from the configuration: `{ bytes: Config.Redacted("KEK") }`. */
 export const layerConfig = (options: {
@@ -66,7 +59,6 @@ function fromBytes(bytes: Uint8Array): Result.Result<KeyEncryptionKey, KekUnavai
   if (length !== keyBytes) return refuse({ reason: "wrongSize", detail: `${length} bytes` })
   const copy = Buffer.allocUnsafeSlow(length)
   copy.set(bytes)
-  if (ArrayBuffer.isView(bytes) && WipedBytes.observe(bytes) === "wiped") WipedBytes.mark(copy)
   return Result.succeed(new KeyEncryptionKey(copy))
 }
 

@@ -1,12 +1,12 @@
 /**
  * What a node does about a KEK of 32 zeros (SPEC §4). Stores under such a KEK exist, and must keep working.
- * So the node warns, and refuses only to begin an encryption under a KEK that was wiped.
+ * So the node warns, and refuses only to begin an encryption under it.
  *
  * Proof: `test/layers/encryption/ZeroKek.test.ts`.
  */
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
-import { type KeyEncryptionKey, zerosOf } from "../../domain/encryption/DataKey.ts"
+import { isAllZeros, type KeyEncryptionKey } from "../../domain/encryption/DataKey.ts"
 import { KekUnavailable } from "../../domain/encryption/Errors.ts"
 import type { KekProvider } from "../../services/encryption/KekProvider.ts"
 
@@ -18,7 +18,7 @@ export const warn = Effect.fnUntraced(function* (
   provider: KekProvider["Service"],
   kek: KeyEncryptionKey | undefined
 ): Effect.fn.Return<void, never, Scope.Scope> {
-  if (kek === undefined || zerosOf(kek) === undefined || warnedProviders.has(provider)) return
+  if (kek === undefined || !isAllZeros(kek) || warnedProviders.has(provider)) return
   warnedProviders.add(provider)
   yield* Effect.addFinalizer(() => Effect.sync(() => warnedProviders.delete(provider)))
   yield* Effect.logWarning(
@@ -26,17 +26,19 @@ export const warn = Effect.fnUntraced(function* (
   )
 })
 
-/** Returns the error for a store's first data keys, if the KEK was wiped. */
-export const refusalOf = (
+/** Fails if the KEK is all zeros. */
+export const refuse = (
   kek: KeyEncryptionKey,
   origin: Pick<KekUnavailable, "nodeName" | "source">
-): KekUnavailable | undefined =>
-  zerosOf(kek) === "wiped"
-    ? new KekUnavailable({
-        ...origin,
-        reason: "missing",
-        detail: "its bytes were zeroed before this node read them, so nothing was encrypted",
-        advice:
-          "wipe the bytes only after every node has started, or return a fresh copy from each `load`"
-      })
-    : undefined
+): Effect.Effect<void, KekUnavailable> =>
+  isAllZeros(kek)
+    ? Effect.fail(
+        new KekUnavailable({
+          ...origin,
+          reason: "missing",
+          detail: "its bytes are all zeros, which protect nothing, so nothing was encrypted",
+          advice:
+            "start the node with a KEK from `sealog kek generate`. If a program wipes its KEK, it must wait until every node has started"
+        })
+      )
+    : Effect.void

@@ -81,7 +81,9 @@ export type Event = Procedure.Step<StepName> | StepDone | RewriteWait.Progress |
 /**
  * The errors of `encryptEverything`. Every step is idempotent, so fix the cause and run the procedure again.
  */
-export type Failure = Effect.Error<ReturnType<typeof encrypt | typeof untilLevel>>
+export type Failure = Effect.Error<
+  ReturnType<typeof encrypt | typeof untilLevel | typeof KekCheck.run>
+>
 
 /**
  * The procedure of an operator. It fails if a member is down. A caller that has checked the room passes the
@@ -126,9 +128,9 @@ export const makeForProgram = (client: Client): Procedure.Procedure<Result, Even
       // Both wait for a member that is down, so they wait together.
       yield* Effect.all([check("room"), check("restart")], { concurrency: 2 })
       const { cutoverIndex, rewrite } = yield* untilKnown(client, client.encryptionStatus)
+      if (cutoverIndex === 0) yield* KekCheck.run(client)
       const hasDataLeft = cutoverIndex === 0 || !hasEnded(rewrite)
       const warnAndReport: Procedure.Report<Event> = Effect.fnUntraced(function* (event) {
-        yield* log(kekWarningsOf(event))
         yield* report(event)
         if (hasDataLeft && isChange(event)) yield* log(yield* run.check("restart"))
       })
@@ -144,12 +146,6 @@ export const makeForProgram = (client: Client): Procedure.Procedure<Result, Even
 
 const log = (warnings: ReadonlyArray<string>): Effect.Effect<void> =>
   Effect.forEach(warnings, (text) => Effect.logWarning(text), { discard: true })
-
-/** Show these warnings at once: a later step may fail, and the next run does not check the KEKs again. */
-export const kekWarningsOf = (event: Event): ReadonlyArray<string> =>
-  event._tag === "StepDone" && event.step === "storageEnvelope"
-    ? KekCheck.warningsOf(event.outcome)
-    : []
 
 const addOverQuota = (client: Client, room: RoomCheck.Room | undefined) => (result: Result) =>
   Effect.map(

@@ -7,7 +7,6 @@
 import * as Effect from "effect/Effect"
 import type * as Health from "../../domain/api/Health.ts"
 import * as RestartFindings from "../client/RestartFindings.ts"
-import * as KekCheck from "./KekCheck.ts"
 import type { Client } from "./ProcedureClient.ts"
 import * as RoomCheck from "./RoomCheck.ts"
 
@@ -37,12 +36,6 @@ const table = {
     commandStep: warnOfUnsafeRestart,
     pageStep: refuseUnsafeRestart
   },
-  kek: {
-    operator: ({ client }) => KekCheck.run(client),
-    program: leaveToLeader,
-    commandStep: leaveToLeader,
-    pageStep: leaveToLeader
-  },
   room: {
     operator: (state) => Effect.flatMap(measure(state), RoomCheck.judgeForOperator),
     program: (state) => Effect.flatMap(measure(state), RoomCheck.judgeForProgram),
@@ -58,18 +51,15 @@ type Refusal<N extends Name, C extends Caller> = Effect.Error<ReturnType<(typeof
 
 /** One run of an encryption, or of a single step. */
 export interface Run<C extends Caller> {
-  /** Use this client for the steps too. It does not ask a KEK source that has failed in this run. */
   readonly client: Client
   /** Fails with the refusal, or returns the warnings that are new in this run. */
   readonly check: <N extends Name>(name: N) => Effect.Effect<Warnings, Refusal<N, C>>
-  /** Returns the warnings that are new in this run. */
-  readonly unseen: (warnings: Warnings) => Warnings
   /** The latest measurement, also if the check has refused it. */
   readonly room: () => RoomCheck.Room | undefined
 }
 
 export function begin<C extends Caller>(caller: C, client: Client): Run<C> {
-  const state: State = { client: KekCheck.forOneRun(client) }
+  const state: State = { client }
   const seen = new Set<string>()
   const unseen = (warnings: Warnings) =>
     warnings.filter((text) => !seen.has(text) && seen.add(text))
@@ -80,7 +70,7 @@ export function begin<C extends Caller>(caller: C, client: Client): Run<C> {
       unseen
     ) as Effect.Effect<Warnings, Refusal<N, C>>
   }
-  return { client: state.client, check, unseen, room: () => state.room }
+  return { client, check, room: () => state.room }
 }
 
 function refuseUnsafeRestart(state: State): Effect.Effect<Warnings, RestartFindings.Failure> {
@@ -95,11 +85,6 @@ function warnOfUnsafeRestart(state: State): Effect.Effect<Warnings> {
     state.answers = answers
     return RestartFindings.linesOf(answers)
   })
-}
-
-/** The leader checks the KEKs in the first step. */
-function leaveToLeader(): Effect.Effect<Warnings> {
-  return Effect.succeed([])
 }
 
 function measure(state: State) {

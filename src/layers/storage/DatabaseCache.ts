@@ -7,9 +7,10 @@ import { existsSync, renameSync, rmSync } from "node:fs"
 import { join } from "node:path"
 import * as Effect from "effect/Effect"
 import { DataDirectoryFailure } from "../../domain/state/Errors.ts"
+import { databaseCacheName } from "../../services/storage/DataDirectory.ts"
 import * as OwnerOnly from "./OwnerOnly.ts"
 
-export const pathIn = (directory: string): string => join(directory, "database-cache")
+export const pathIn = (directory: string): string => join(directory, databaseCacheName)
 
 export const isIn = (directory: string): boolean => existsSync(pathIn(directory))
 

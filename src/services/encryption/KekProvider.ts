@@ -25,8 +25,8 @@ export class KekProvider extends Context.Service<
     /** True if no KEK source is configured, so that encryption is off on this node. */
     readonly isOff?: boolean
     /**
-     * True if the process receives its KEK once, and may erase the source later. Before a KEK is removed,
-     * the node then checks the KEKs that it has loaded, instead of the source alone.
+     * True if the process receives its KEK once, and may erase the source later. Before an encryption begins
+     * or a KEK is removed, the node then checks the KEKs that it has loaded, instead of the source alone.
      */
     readonly isFixed?: boolean
     /**

@@ -146,6 +146,11 @@ export class Keystore extends Context.Service<
         }
       | undefined
     >
+    /**
+     * Fails if a copy of this data directory would hold the KEK. The node calls this before its store gets
+     * the first data keys. Without this method, the node checks nothing.
+     */
+    readonly checkDirectory?: (path: string) => Effect.Effect<void, KekUnavailable>
     /** Verifies another node's proofs, and returns the ids of the keys that have a valid proof. */
     readonly proven: (
       subject: Subject,
@@ -191,7 +196,7 @@ export class Keystore extends Context.Service<
       readonly beside?: Uint8Array
       /**
        * True if a durable store is about to get its first data keys. The default keystore then refuses a KEK
-       * whose bytes were wiped before the node read them.
+       * of zeros, and a KEK that is no longer in its file.
        */
       readonly isFirst?: boolean
     }) => Effect.Effect<NewKey, KekUnavailable>

@@ -7,6 +7,9 @@
  */
 import * as Context from "effect/Context"
 
+/** The folder in `--data-dir` that serves as the data directory, if the log is in a database. */
+export const databaseCacheName = "database-cache"
+
 export class DataDirectory extends Context.Service<
   DataDirectory,
   {

@@ -1,4 +1,4 @@
-/** SPEC §14: no encryption begins under a wiped KEK, and stores under zeros keep working. */
+/** SPEC §14: no encryption begins under a KEK of zeros, and stores under zeros keep working. */
 import { writeFileSync } from "node:fs"
 import { join } from "node:path"
 import { describe, expect, it } from "@effect/vitest"
@@ -23,7 +23,8 @@ import {
   Sealog
 } from "../../../src/index.ts"
 import * as Recovery from "../../../src/layers/operations/Recovery.ts"
-import { MemoryDatabase, SharedLogMemory, SharedNode } from "../../../src/shared.ts"
+import { Keystore } from "../../../src/services/encryption/Keystore.ts"
+import { MemoryDatabase, SharedLog, SharedLogMemory, SharedNode } from "../../../src/shared.ts"
 import * as CommandInProcess from "../../support/CommandInProcess.ts"
 import { LogLines } from "../../support/LogLines.ts"
 import { temporaryDirectory } from "../../support/ProcessSealog.ts"
@@ -33,11 +34,26 @@ const nodeName = NodeName.make("n1")
 const realBytes = () => Buffer.alloc(32, 7)
 const real = KekProviderMemory.layer({ bytes: realBytes() })
 const zeros = KekProviderMemory.layer({ bytes: new Uint8Array(32) })
-const encrypt = runProcedure(NodeProcedures.encryptEverything({ raiseLevel: true }))
-const refusal = { _tag: "KekUnavailable", message: expect.stringContaining("were zeroed") }
+const encrypt = runProcedure(NodeProcedures.encryptEverything())
+const refusal = { _tag: "KekUnavailable", message: expect.stringContaining("all zeros") }
 
-const onNode = (directory: string, kek: Layer.Layer<KekProvider>, beginSealed = false) =>
-  Effect.provide(Layer.provide(Sealog.layerKv({ directory, nodeName, beginSealed }), kek))
+const onNode = (
+  directory: string,
+  kek: Layer.Layer<KekProvider>,
+  beginSealed = false,
+  parts = {}
+) => Effect.provide(Layer.provide(Sealog.layerKv({ directory, nodeName, beginSealed, parts }), kek))
+
+/** A keystore that begins an encryption under any KEK, as earlier releases did. */
+const lenient = {
+  keystore: Layer.effect(
+    Keystore,
+    Effect.map(Keystore, (keystore) => ({
+      ...keystore,
+      draw: (options) => keystore.draw({ ...options, isFirst: false })
+    }))
+  )
+}
 
 function wiped(wrap = (bytes) => bytes) {
   const bytes = realBytes()
@@ -54,6 +70,8 @@ function usedBytes() {
 }
 
 describe.each([
+  ["bytes that were never filled", zeros],
+  ["redacted text of zeros", KekProviderMemory.layer({ bytes: Redacted.make("0".repeat(64)) })],
   ["bytes that were wiped after the layer was made", wiped()],
   ["redacted bytes that were wiped", wiped(Redacted.make)],
   ["bytes that an earlier KEK has used up", KekProviderMemory.layer({ bytes: usedBytes() })],
@@ -73,27 +91,34 @@ describe.each([
     })
   )
 
-  it.live("a live encryption is refused before it raises the level", () =>
+  it.live("a live encryption is refused, and creates no data key", () =>
     Effect.flatMap(temporaryDirectory, (directory) =>
       Effect.gen(function* () {
         const admin = yield* EncryptionAdmin
-        const { level } = yield* NodeStatus.status
         for (const begin of [encrypt, admin.enableStorageEnvelope])
           expect(yield* Effect.flip(begin)).toMatchObject(refusal)
-        expect([(yield* NodeStatus.status).level, admin.status().keys]).toEqual([level, []])
+        expect(admin.status().keys).toEqual([])
       }).pipe(onNode(directory, kek))
     )
   )
 })
 
 it.live(
-  "zeros that were given on purpose encrypt a store, even if they share a buffer with a wiped KEK",
+  "a new encrypted log in a database is refused under zeros, and then works with the real KEK",
   () =>
     Effect.gen(function* () {
-      const pool = Buffer.alloc(64).fill(7, 0, 32)
-      new KeyEncryptionKey(pool.subarray(0, 32))
-      const kek = KekProviderMemory.layer({ bytes: pool.subarray(32) })
-      expect((yield* onNode(yield* temporaryDirectory, kek, true)(NodeStatus.status)).phase).toBe(2)
+      const inMemory = SharedLogMemory.layer({ database: new MemoryDatabase(), log: "a" })
+      const durable = Layer.effect(
+        SharedLog,
+        Effect.map(SharedLog, (log) => ({ ...log, isInMemory: false }))
+      )
+      const node = Layer.provide(
+        SharedNode.layerKv({ beginSealed: true }),
+        Layer.provide(durable, inMemory)
+      )
+      const statusWith = (kek) => Effect.provide(NodeStatus.status, Layer.provide(node, kek))
+      expect(yield* Effect.flip(statusWith(zeros))).toMatchObject(refusal)
+      expect((yield* statusWith(real)).phase).toBe(2)
     })
 )
 
@@ -126,7 +151,12 @@ it.live(
         join(folder, name)
       )
       const begin = EncryptionAdmin.use((admin) => admin.enableStorageEnvelope)
-      yield* onNode(directory, zeros)(Effect.andThen(Kv.put("token", "secret"), begin))
+      yield* onNode(
+        directory,
+        zeros,
+        false,
+        lenient
+      )(Effect.andThen(Kv.put("token", "secret"), begin))
       yield* Effect.gen(function* () {
         expect((yield* encrypt).isClean).toBe(true)
         for (const purpose of ["storage", "raft"])
@@ -149,7 +179,8 @@ it.live("the manual's steps give a store under zeros a real KEK and new data key
     const oldIds = yield* onNode(
       directory,
       zeros,
-      true
+      true,
+      lenient
     )(Effect.andThen(Kv.put("token", "secret"), keyIds))
     const slot = { name: "real", kind: "node", publicKey: kek.slotKey }
     yield* onNode(directory, wiped())(EncryptionAdmin.use((admin) => admin.addSlot(slot)))

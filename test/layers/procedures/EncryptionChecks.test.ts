@@ -15,6 +15,7 @@ import * as NodeFront from "../../../src/layers/front/NodeFront.ts"
 import * as UiActions from "../../../src/layers/http/UiActions.ts"
 import * as UiEncryption from "../../../src/layers/http/UiEncryption.ts"
 import * as OwnNode from "../../../src/layers/node/OwnNode.ts"
+import * as EncryptEverything from "../../../src/layers/procedures/EncryptEverything.ts"
 import * as RpcServerSocket from "../../../src/layers/rpc/ServerSocket.ts"
 import { ClusterScrub } from "../../../src/services/cleanup/ClusterScrub.ts"
 import { CapabilityGate } from "../../../src/services/encryption/CapabilityGate.ts"
@@ -33,7 +34,7 @@ const bytesMax = 2 ** 30
 interface Findings {
   readonly isRestartUnsafe?: boolean
   /** What the KEK source returns when it is read again. */
-  readonly sources?: Effect.Effect<ReadonlyArray<NodeName>, CapabilityCheckFailed>
+  readonly sources?: Effect.Effect<void, CapabilityCheckFailed>
   readonly freeBytes?: number
   /** The likely size and the worst case, as parts of the quota. Without them, the node has no quota. */
   readonly sizes?: readonly [likely: number, peak: number]
@@ -52,7 +53,7 @@ const roomOf = ({ freeBytes = 2, sizes }: Findings) => ({
 
 /** Serves a plaintext node that reports `findings`, and counts the requests that would reach all members. */
 const serve = Effect.fnUntraced(function* (findings: Findings) {
-  const { isRestartUnsafe, sizes, sources = Effect.succeed([]) } = findings
+  const { isRestartUnsafe, sizes, sources = Effect.void } = findings
   const settings = sizes && { storeBytesMax: bytesMax }
   const node = yield* Layer.build(memoryNode({ disk: new MemoryDisk(), settings }))
   yield* Effect.provide(ready, node)
@@ -70,8 +71,8 @@ const serve = Effect.fnUntraced(function* (findings: Findings) {
     )
   const checkSources = counted("keks", sources)
   const enableStorageEnvelope = Effect.gen(function* () {
-    const uncheckedKeks = admin.status().storageEnvelopeIndex === 0 ? yield* checkSources : []
-    return { ...(yield* admin.enableStorageEnvelope), uncheckedKeks }
+    if (admin.status().storageEnvelopeIndex === 0) yield* checkSources
+    return yield* admin.enableStorageEnvelope
   })
   const room = () => counted("rooms", Effect.succeed({ room: roomOf(findings) }))
   const services = front.pipe(
@@ -128,13 +129,15 @@ const callers = {
   client: ({ address }: Node) =>
     Effect.flatMap(clientAt(address), (run) => logged(run(runProcedure(encryptEverything)))),
   embedded: ({ served }: Node) =>
-    logged(
-      Effect.provide(runProcedure(NodeProcedures.encryptEverything({ raiseLevel: true })), served)
-    )
+    logged(Effect.provide(runProcedure(NodeProcedures.encryptEverything()), served))
 }
 
 const otherKek = new CapabilityCheckFailed({
   nodes: [{ nodeName, reason: { _tag: "KeyNotHeld", keyIds: [], isSourceChanged: true } }]
+})
+
+const noKek = new CapabilityCheckFailed({
+  nodes: [{ nodeName, reason: { _tag: "KekMissing", problem: "sourceFails" } }]
 })
 
 describe("a plaintext node", () => {
@@ -155,9 +158,9 @@ describe("a plaintext node", () => {
     ],
     [
       "a KEK source that fails",
-      { sources: Effect.succeed([nodeName]) },
-      /KEK source of n1 was not checked/,
-      "warns warns warns warns warns warns"
+      { sources: Effect.fail(noKek) },
+      /n1: its KEK source fails/,
+      "refuses refuses refuses refuses refuses refuses"
     ],
     ["a full disk", { freeBytes: 0 }, /disk space/, "refuses refuses - - refuses refuses"],
     [
@@ -206,16 +209,15 @@ it.live("an unsafe restart refuses nobody on a finished cluster, except the page
   })
 )
 
-it.live("the page keeps its warning of a KEK source if the room then stops the run", () =>
+it.live("the page and a program refuse a KEK source that a node of release 1.13.0 only lists", () =>
   Effect.gen(function* () {
-    const { client } = yield* serve({ sources: Effect.succeed([nodeName]), freeBytes: 0 })
-    const { runs, start } = yield* UiEncryption.make(client)
-    yield* start
-    const states = yield* Stream.runCollect(Stream.takeUntil(runs, ({ result }) => !!result))
-    expect(states.at(-1)).toMatchObject({
-      warnings: [expect.stringContaining("KEK source of n1")],
-      result: { isClean: false }
-    })
+    const served = yield* serve({})
+    const encryptionPreflight = Effect.succeed({ uncheckedKeks: [nodeName] })
+    const node = { ...served, client: { ...served.client, encryptionPreflight } }
+    const program = ({ client }: Node) => runProcedure(EncryptEverything.makeForProgram(client))
+    for (const call of [page, callers.pageStep, program])
+      expect((yield* Effect.flip(call(node))).message).toContain("n1: its KEK source fails")
+    expect(node.admin.status().phase).toBe(0)
   })
 )
 
@@ -241,9 +243,9 @@ describe("the requests for all statuses, KEK sources and rooms", () => {
     ["backup", "6/2/2 7/2/2 2/0/2"],
     ["question", "7/3/2 8/3/2 2/0/2"],
     ["page", "4/2/1 5/2/1 1/0/1"],
-    ["commandStep", "1/1/0 1/1/1 1/0/1"],
-    ["pageStep", "1/1/0 1/1/1 1/0/1"],
-    ["client", "5/1/1 6/1/1 2/0/1"],
+    ["commandStep", "1/2/0 1/2/1 1/0/1"],
+    ["pageStep", "1/2/0 1/2/1 1/0/1"],
+    ["client", "5/2/1 6/2/1 2/0/1"],
     ["embedded", "5/2/1 6/2/1 2/0/1"]
   ] as const)("of the caller %s are %s", ([name, expected]) =>
     Effect.gen(function* () {

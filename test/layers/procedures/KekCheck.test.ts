@@ -1,24 +1,28 @@
 /** SPEC §14: no store is encrypted under a KEK that its nodes could not load again. */
+import { execFileSync } from "node:child_process"
+import { chmodSync, rmSync, writeFileSync } from "node:fs"
+import { writeFile } from "node:fs/promises"
+import { join } from "node:path"
 import { expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Logger from "effect/Logger"
-import * as Stream from "effect/Stream"
 import { RequestDied } from "../../../src/domain/api/Errors.ts"
-import { CapabilityCheckFailed } from "../../../src/domain/capability/Errors.ts"
 import { KeyEncryptionKey } from "../../../src/domain/encryption/DataKey.ts"
 import { KekUnavailable } from "../../../src/domain/encryption/Errors.ts"
 import {
   EncryptionAdmin,
   KekProvider,
+  KekProviderCommand,
+  KekProviderFile,
   MemoryDisk,
   NodeName,
   NodeProcedures,
-  NodeStatus,
   runProcedure,
   Sealog
 } from "../../../src/index.ts"
 import * as KekCheck from "../../../src/layers/procedures/KekCheck.ts"
+import { Keystore } from "../../../src/services/encryption/Keystore.ts"
 import { isOfLoad } from "../../support/LoadWarnings.ts"
 import { temporaryDirectory } from "../../support/ProcessSealog.ts"
 
@@ -27,7 +31,9 @@ const options = { nodeName: NodeName.make("n1"), beginSealed: false }
 const onDisk = Layer.unwrap(
   Effect.map(temporaryDirectory, (directory) => Sealog.layerKv({ ...options, directory }))
 )
-const encrypt = runProcedure(NodeProcedures.encryptEverything({ raiseLevel: true }))
+const encrypt = runProcedure(NodeProcedures.encryptEverything())
+
+const sourceFails = { _tag: "KekMissing", problem: "sourceFails" }
 
 /** Starts a node whose KEK source the test can change. */
 const start = Effect.fnUntraced(function* (node: typeof onDisk, isFixed = false) {
@@ -48,8 +54,7 @@ it.live(
   () =>
     Effect.gen(function* () {
       const { onNode, source } = yield* start(onDisk)
-      const [admin, status] = yield* onNode(Effect.all([EncryptionAdmin, NodeStatus]))
-      const { level } = status.read()
+      const admin = yield* onNode(EncryptionAdmin)
       source.load = keyOf(2)
       for (const begin of [encrypt, admin.enableStorageEnvelope]) {
         const refusal = yield* onNode(Effect.flip(begin))
@@ -57,11 +62,10 @@ it.live(
           nodes: [{ nodeName: "n1", reason: { _tag: "KeyNotHeld", isSourceChanged: true } }]
         })
         expect(refusal.message).toMatch(/n1: .*put the earlier KEK back/)
-        expect([status.read().level, admin.status().keys]).toEqual([level, []])
+        expect(admin.status().keys).toEqual([])
       }
       source.load = keyOf(1)
       expect((yield* onNode(encrypt)).isClean).toBe(true)
-      expect(status.read().level).not.toBe(level)
       source.load = Effect.die("an encrypted store does not read the source")
       expect((yield* onNode(encrypt)).isClean).toBe(true)
     })
@@ -72,15 +76,33 @@ it.live.each([
   ["returns no key", Effect.succeed(undefined)],
   ["throws", Effect.die(new Error("the key service is gone"))]
 ] as const)(
-  "encryptEverything succeeds with a warning if it reads the KEK source again and the source %s",
+  "enabling encryption is refused, and nothing changes, while the node's KEK source %s",
   ([_, load]) =>
     Effect.gen(function* () {
       const { onNode, source, warnings } = yield* start(onDisk)
+      const admin = yield* onNode(EncryptionAdmin)
       source.load = load
-      const result = yield* onNode(encrypt)
-      expect(result).toMatchObject({ isClean: true, storageEnvelope: { uncheckedKeks: ["n1"] } })
-      expect(warnings.at(-1)).toContain("the KEK source of n1 was not checked")
+      for (const begin of [encrypt, admin.enableStorageEnvelope]) {
+        const refusal = yield* onNode(Effect.flip(begin))
+        expect(refusal).toMatchObject({ nodes: [{ nodeName: "n1", reason: sourceFails }] })
+        expect(refusal.message).toMatch(/n1: .*its log.*read only once.*isFixed/)
+        expect(admin.status().keys).toEqual([])
+      }
+      expect(warnings).toEqual(
+        Array(2).fill(expect.stringContaining("could not read the KEK source"))
+      )
+      source.load = keyOf(1)
+      expect((yield* onNode(encrypt)).isClean).toBe(true)
     })
+)
+
+it.live("an encryption that has begun finishes although the KEK source fails", () =>
+  Effect.gen(function* () {
+    const { onNode, source } = yield* start(onDisk)
+    yield* onNode(EncryptionAdmin.use((admin) => admin.enableStorageEnvelope))
+    source.load = Effect.fail(rejection)
+    expect((yield* onNode(encrypt)).isClean).toBe(true)
+  })
 )
 
 it.live.each([
@@ -98,7 +120,7 @@ it.live.each([
 )
 
 it.effect(
-  "the KEK check before encryption fails for a member of an earlier release that has no KEK, and only warns if that member has one",
+  "the KEK check before encryption fails for a member of a release before 1.5.0 only if it has no KEK",
   () =>
     Effect.gen(function* () {
       const check = (status: object) =>
@@ -111,10 +133,7 @@ it.effect(
       expect(yield* Effect.flip(check({ phase: 0, hasKek: false }))).toMatchObject({
         nodes: [{ nodeName: "n1", reason: { _tag: "EncryptionOff" } }]
       })
-      expect(yield* check({ phase: 0, hasKek: true })).toEqual([
-        expect.stringMatching(/n1 was not checked.*earlier release/)
-      ])
-      expect(yield* check({ phase: 1, hasKek: true })).toEqual([])
+      for (const phase of [0, 1]) yield* check({ phase, hasKek: true })
     })
 )
 
@@ -124,43 +143,73 @@ const rejection = new KekUnavailable({
   isTemporary: false
 })
 
-it.live("one encryptEverything tries a rejected PIN once, and names it as a possible cause", () =>
+it.live("one encryptEverything tries a rejected PIN once, and warns of the next attempt", () =>
   Effect.gen(function* () {
-    const { onNode, source, warnings } = yield* start(onDisk)
+    const { onNode, source } = yield* start(onDisk)
     let attemptCount = 0
     source.load = Effect.andThen(
       Effect.sync(() => attemptCount++),
       rejection
     )
-    expect((yield* onNode(encrypt)).storageEnvelope.uncheckedKeks).toEqual(["n1"])
+    expect((yield* onNode(Effect.flip(encrypt))).message).toMatch(/PIN.*lock/)
     expect(attemptCount).toBe(1)
-    expect(warnings.at(-1)).toMatch(/PIN was rejected.*member's log/)
   })
 )
 
-it.live("a later run of the same procedure asks a source that failed in an earlier run", () =>
-  Effect.gen(function* () {
-    const { onNode, source } = yield* start(onDisk)
-    const procedure = NodeProcedures.encryptEverything({ raiseLevel: true })
-    source.load = Effect.fail(rejection)
-    yield* onNode(Stream.runHead(procedure))
-    source.load = keyOf(2)
-    expect((yield* onNode(Effect.flip(runProcedure(procedure))))._tag).toBe("CapabilityCheckFailed")
-  })
-)
-
-it.effect(
-  "a program's early check refuses if one member has another KEK while another member is only unreachable",
-  () =>
+it.live.each([true, false])(
+  "a KEK command that reads a pipe is run once, and the store is encrypted (at its start: %s)",
+  (beginSealed) =>
     Effect.gen(function* () {
-      const silent = { nodeName: "n2", reason: { _tag: "Unreachable", detail: "silent" } }
-      const other = { nodeName: "n3", reason: { _tag: "KeyNotHeld", keyIds: [1] } }
-      const isRefused = (...nodes) =>
-        Effect.isFailure(
-          KekCheck.requireSameKek({
-            encryptionPreflight: Effect.fail(new CapabilityCheckFailed({ nodes }))
-          } as never)
+      const folder = yield* temporaryDirectory
+      const pipe = join(folder, "pipe")
+      execFileSync("mkfifo", [pipe])
+      const written = writeFile(pipe, Buffer.alloc(32, 1))
+      const node = Sealog.layerKv({ ...options, beginSealed, directory: join(folder, "data") })
+      const kek = KekProviderCommand.layer({ command: `cat "${pipe}"` })
+      expect((yield* Effect.provide(encrypt, Layer.provide(node, kek))).isClean).toBe(true)
+      yield* Effect.promise(() => written)
+    })
+)
+
+it.live.each(["cat FILE", "cat FILE | base64 /dev/stdin"])(
+  "enabling encryption is refused once the KEK command `%s` has lost its file",
+  (line) =>
+    Effect.gen(function* () {
+      const path = join(yield* temporaryDirectory, "kek")
+      writeFileSync(path, Buffer.alloc(32, 1))
+      const kek = KekProviderCommand.layer({ command: line.replace("FILE", path) })
+      const context = yield* Layer.build(Layer.provide(onDisk, kek))
+      rmSync(path)
+      expect(yield* Effect.provide(Effect.flip(encrypt), context)).toMatchObject({
+        nodes: [{ reason: sourceFails }]
+      })
+    })
+)
+
+it.live.each([
+  ["deleted", (path) => rmSync(path), /missing/],
+  ["replaced", (path) => writeFileSync(path, Buffer.alloc(32, 2)), /another key/],
+  ["opened to all users", (path) => chmodSync(path, 0o644), /tooOpen/]
+] as const)(
+  "no encrypted store is founded if its KEK file is %s during the start",
+  ([_, change, text]) =>
+    Effect.gen(function* () {
+      const folder = yield* temporaryDirectory
+      const [path, directory] = [join(folder, "kek"), join(folder, "data")]
+      writeFileSync(path, Buffer.alloc(32, 1), { mode: 0o600 })
+      // This part is built after the KEK was loaded, and before the founding.
+      const keystore = Layer.effect(
+        Keystore,
+        Effect.tap(
+          Keystore,
+          Effect.sync(() => change(path))
         )
-      expect([yield* isRefused(silent), yield* isRefused(silent, other)]).toEqual([false, true])
+      )
+      const node = Sealog.layerKv({ ...options, beginSealed: true, directory, parts: { keystore } })
+      const opening = Layer.build(Layer.provide(node, KekProviderFile.layer({ path })))
+      expect(yield* Effect.flip(opening)).toMatchObject({
+        _tag: "KekUnavailable",
+        message: expect.stringMatching(text)
+      })
     })
 )
