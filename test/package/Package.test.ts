@@ -163,6 +163,7 @@ describe("the npm package", () => {
     ]
     const deploy = [...units, ...configurations].map((name) => `deploy/${name}`)
     const pages = [
+      "CHANGELOG.md",
       "CONTRIBUTING.md",
       "README.md",
       "SECURITY.md",
