@@ -13,11 +13,8 @@ import { KvStore } from "../../src/services/requests/KvStore.ts"
 
 export const names = ["n1", "n2", "n3"]
 
-/**
- * How far the cluster's encryption has progressed. The second stage includes the first.
- * A `plaintext` cluster seals nothing, but its members talk over TLS.
- */
-export type Stage = "log sealed" | "members over TLS" | "plaintext"
+/** A `plaintext` cluster seals nothing, but its members talk over TLS too. */
+export type Stage = "members over TLS" | "plaintext"
 
 /** Builds the default client that programs use, with this endpoint as its only seed. */
 export const clientAt = (endpoint: Endpoint.Endpoint) =>
@@ -43,7 +40,6 @@ export const start = Effect.fnUntraced(function* (
     yield* admin.enableStorageEnvelope
     yield* admin.enableRaftEnvelope
   }
-  if (stage === "members over TLS" || stage === "plaintext") yield* admin.finishUpgrade
   return {
     ...cluster,
     admin,

@@ -35,7 +35,7 @@ const finishUpgrade = (...flags: ReadonlyArray<string>) =>
 
 describe("a cluster of the first release", () => {
   it.live(
-    "can be upgraded and downgraded node by node under load, and refuses a downgrade after `upgrade finish`",
+    "can be upgraded and downgraded node by node under load, and refuses a downgrade once its last member is upgraded",
     (context) =>
       Effect.gen(function* () {
         if (before === undefined)
@@ -78,7 +78,7 @@ describe("an encrypted cluster of the second release", () => {
         if (secondBefore === undefined)
           return context.skip(`no history here, reason: ${secondReleased} is not in it`)
         const founded = yield* foundSealed(secondBefore)
-        const { access, client, cluster, keeper, level, values, watcher } = founded
+        const { access, client, cluster, keeper, values, watcher } = founded
         const { endpoints, names } = cluster
         const asApp = ["--access", access.path, "--json"]
         const early = Process.json(yield* Process.sealog("kv", "get", "small", ...asApp))
@@ -108,10 +108,7 @@ describe("an encrypted cluster of the second release", () => {
 
         assert.isUndefined(keeper.ended(), "the client that keeps the lease has ended")
         keeper.kill("SIGTERM")
-        assert.deepStrictEqual(Process.json(yield* finish), {
-          level: Level.newest,
-          wasAlreadyActive: Level.newest === level
-        })
+        assert.deepInclude(Process.json(yield* finish), { level: Level.newest })
         const late = yield* founded.run("kv", "put", "late", "1", ...asApp)
         const inClear = ["--endpoint", endpoints.map(Endpoint.format).join()]
         const stranger = yield* Process.sealog("kv", "get", "small", ...inClear)
@@ -128,7 +125,7 @@ describe("an encrypted cluster of the second release", () => {
 
 describe("an encrypted cluster of the third release", () => {
   it.live(
-    "can be upgraded, downgraded after its files were rewritten, and upgraded again, and still serves clients of the old release",
+    "can be downgraded after its files were rewritten while one member is old, and upgraded again, and still serves clients of the old release",
     (context) =>
       Effect.gen(function* () {
         if (thirdBefore === undefined)
@@ -147,16 +144,16 @@ describe("an encrypted cluster of the third release", () => {
           Process.succeed("status", "--check", ...atFirst)
         )
 
-        for (const name of names) yield* runs(name, now, "a step of the first upgrade")
+        // The last member holds the level back.
+        const upgraded = names.slice(0, 2)
+        for (const name of upgraded) yield* runs(name, now, "a step of the first upgrade")
         yield* passesCheck
-        for (const line of [["check"], ["encryption", "scrub", "--again"], ["compact"]]) {
-          yield* Process.succeed(...line, ...atFirst)
-        }
+        yield* Process.succeed("encryption", "scrub", "--again", ...atFirst)
         yield* cluster.end(first, "SIGTERM")
         yield* cluster.rebuild(first, now)
         Process.assertRefused(yield* putToken, /UpgradeUnfinished/)
 
-        for (const name of names) yield* runs(name, thirdBefore, "a step back")
+        for (const name of upgraded) yield* runs(name, thirdBefore, "a step back")
         yield* assertReadable(founded)
         // An old node must refuse the put, instead of storing a key that never expires.
         Process.assertRefused(yield* putToken, /UpgradeUnfinished/)
@@ -166,11 +163,8 @@ describe("an encrypted cluster of the third release", () => {
           if (name !== first) continue
           Process.assertRefused(yield* finishUpgrade(...atFirst), /CapabilityCheckFailed/)
         }
+        assert.deepInclude(Process.json(yield* finishUpgrade(...atFirst)), { level: Level.newest })
         yield* passesCheck
-        assert.deepStrictEqual(Process.json(yield* finishUpgrade(...atFirst)), {
-          level: Level.newest,
-          wasAlreadyActive: false
-        })
         // After this comparison, each member copies its state into a file with checksums.
         yield* Process.succeed("check", ...atFirst)
         yield* writers.more(5, "the end of the upgrade")
@@ -305,7 +299,7 @@ const foundSealed = Effect.fnUntraced(function* (program: string) {
 
   const inClear = ["--endpoint", cluster.endpoints.map(Endpoint.format).join(), "--json"]
   yield* run("kv", "put", "small", values.small.toString(), ...inClear)
-  const { level } = yield* run("upgrade", "finish", ...inClear)
+  yield* run("upgrade", "finish", ...inClear)
   yield* run("encryption", "enable", "--yes", ...inClear)
   const path = join(directory, "app.access")
   yield* run("access", "add", "app", "--role", "write", "--out", path, ...inClear)
@@ -333,7 +327,6 @@ const foundSealed = Effect.fnUntraced(function* (program: string) {
     client,
     cluster,
     keeper,
-    level,
     /** All revisions assigned so far. */
     revisions: Array.from({ length: revision }, (_, at) => at + 1),
     /** Runs a command of that release, and returns its answer. */

@@ -32,7 +32,7 @@ describe.each(ReleasedPrograms.toRun)("the earlier release %s", async (commit) =
         )
         const options = { directory: place.directory, nodeName: NodeName.make(place.nodeName) }
         const begunMove = Effect.map(
-          runProcedure(NodeProcedures.encryptEverything({ raiseLevel: true })),
+          runProcedure(NodeProcedures.encryptEverything()),
           ({ audit }) => audit.members[0]?.audit?.begunMove
         )
         const movable = Effect.provide(Layer.provide(MovableNode.layerKv(options), parts))
