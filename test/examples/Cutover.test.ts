@@ -32,6 +32,7 @@ const open = Effect.fnUntraced(function* (swappedAt: (name: string) => PartRepla
     Member.layerKvMemory({
       cluster,
       nodeName: NodeName.make(name),
+      beginSealed: false,
       parts: { ...partsOf(kek()), ...swappedAt(name) },
       settings: { drainTimeout: "1 minute", cutoverTimeout: "2 minutes" }
     }).pipe(Layer.provide([kek(), Logger.layer([])]), Layer.build)

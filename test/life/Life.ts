@@ -89,8 +89,6 @@ const open = Effect.fnUntraced(function* ({ databaseUrl, numbers, pathOf, ports,
   return Context.merge(node, Context.pick(KvStore, Leases, Watch)(client))
 })
 
-const raiseLevel = ClusterAdmin.use((admin) => admin.raiseLevel)
-
 const compareCopy = (world: Reads.World) =>
   Effect.all([Reads.compare(world), Writes.flush, Reads.checkSize(world)])
 
@@ -156,8 +154,7 @@ const events: Record<string, Step> = {
   "export and import": Effect.fnUntraced(function* (world) {
     const { model, numbers, pathOf } = world
     yield* KvExport.toFile(yield* KvStore, pathOf("file"))
-    yield* raiseLevel.pipe(
-      Effect.andThen(runProcedure(importKeys({ from: pathOf("file") }))),
+    yield* runProcedure(importKeys({ from: pathOf("file") })).pipe(
       Effect.andThen(compareCopy({ ...world, model: model.withoutLeased() })),
       Effect.provide(copyOf(world, numbers.below(2) === 0))
     )
@@ -233,7 +230,6 @@ const live = Effect.fnUntraced(function* (options: Options, steps: Array<string>
   const onNode = <A, E, R>(effect: Effect.Effect<A, E, R>) =>
     Effect.provide(Effect.scoped(effect), node)
   yield* restart()
-  yield* onNode(raiseLevel)
   yield* onNode(Watch.use((watch) => watch.keep({})))
   let [shareMax, watchedFrom] = [0, 1]
   for (const [name, step] of planOf(world)) {

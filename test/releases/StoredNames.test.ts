@@ -1,6 +1,6 @@
 /**
- * SPEC §8, §15: the names in the data of earlier releases stay in plaintext until `upgrade finish`. After it,
- * a scrub or a snapshot seals them, and earlier releases refuse the directory.
+ * SPEC §8, §15: the names in the data of earlier releases are plaintext, and no audit is clean beside them.
+ * Once the store has raised itself, a scrub or a snapshot seals them.
  */
 import { join } from "node:path"
 import { describe, expect, it } from "@effect/vitest"
@@ -20,7 +20,7 @@ const { serveAt, socketOf } = ProcessCluster
 const commit = "cb64c79"
 const program = await ReleasedPrograms.commandOf(commit)
 const missing = `no history here, reason: ${commit} is not in it`
-const warning = /seals the names of keys; releases below level 11 cannot open the data directories/
+const warning = /seals the names of keys/
 
 /** Unpacks the release's node in phase 2. */
 const storedNode = Effect.fnUntraced(function* (release: (typeof releases)[number]) {
@@ -94,8 +94,8 @@ const sealNames = Effect.fnUntraced(function* (
 ) {
   const node = yield* serveAt(place, kek)
   yield* putNew(place, pairs)
-  yield* finishUpgrade(place)
   expect(yield* blamedForNames(place)).toEqual([place.nodeName])
+  expect((yield* sealog("status", "--check", ...socketOf(place))).code).toBe(1)
   expect(showsNames(place, pairs)).toBe(true)
   yield* succeed("encryption", "enable", "--yes", ...socketOf(place))
   yield* expectReadable(place, pairs)
@@ -103,11 +103,11 @@ const sealNames = Effect.fnUntraced(function* (
   expect(showsNames(place, pairs)).toBe(false)
 })
 
-describe("`upgrade finish` and `encryption enable`", () => {
+describe("one `encryption enable`", () => {
   for (const release of releases.filter(
     (name) => name !== commit && !sealingNames.includes(name)
   )) {
-    it.live(`encrypt the key names in a data directory written by release ${release}`, () =>
+    it.live(`encrypts the key names in a data directory written by release ${release}`, () =>
       Effect.flatMap(storedNode(release), ({ kek, pairs, place }) => sealNames(place, kek, pairs))
     )
   }
@@ -134,15 +134,11 @@ describe("a snapshot file that release e7b9fa7 saved", () => {
 
 describe(`a data directory written by release ${commit}`, () => {
   it.live(
-    "still opens in that release after a scrub, but not once `upgrade finish` and another scrub have encrypted its key names",
+    "is not clean here although its own release says so, until a scrub has encrypted its key names",
     (context) =>
       Effect.gen(function* () {
         if (program === undefined) return context.skip(missing)
         const { kek, pairs, place } = yield* storedNode(commit)
-        const first = yield* serveAt(place, kek)
-        yield* putNew(place, pairs)
-        expect((yield* scrub(place, "--again")).stderr).not.toMatch(warning)
-        yield* stop(first, "SIGTERM")
 
         // The earlier release goes to its own newest level, and leaves the node clean by its own audit.
         const earlier = yield* serveAt(place, kek, { program })
@@ -157,15 +153,15 @@ describe(`a data directory written by release ${commit}`, () => {
         }
         yield* stop(earlier, "SIGTERM")
 
-        const node = yield* serveAt(place, kek)
-        const [before] = yield* audit(place, 0)
-        expect(before).toMatchObject({ names: { clearCount: pairs.size }, left: [] })
-        const needless = yield* scrub(place)
-        expect(needless.wereClean).toEqual([true])
-        expect(needless.stderr).not.toMatch(warning)
+        // The level stays low here, as it would with a member down.
+        const held = yield* serveAt(place, kek, NodeProcess.atLevel(Level.commonToPinned))
+        const [before] = yield* audit(place, 1)
+        expect(before!.left.map(({ what }) => what)).toEqual(["names", "nodeKey", "level"])
+        expect((yield* scrub(place)).stderr).not.toMatch(warning)
         expect(showsNames(place, pairs)).toBe(true)
+        yield* stop(held, "SIGTERM")
 
-        yield* finishUpgrade(place)
+        const node = yield* serveAt(place, kek)
         expect(yield* blamedForNames(place)).toEqual([place.nodeName])
         const { stderr, wereClean } = yield* scrub(place)
         expect(wereClean).toEqual([false])

@@ -1,6 +1,6 @@
 /**
- * Replaces the plaintext `NODE-KEY` of an encrypted node without peers, at its start and in its scrub. A member
- * does that by itself (`NodeKeyChange`).
+ * Replaces the plaintext `NODE-KEY` of an encrypted node without peers, at its start and in its scrub. A
+ * member does that by itself (`NodeKeyChange`).
  * Proof: `test/layers/operations/NodeProcedures.test.ts`.
  */
 import * as Effect from "effect/Effect"

@@ -14,17 +14,19 @@ import {
   Leases,
   MemoryDisk,
   NodeName,
+  NodeStatus,
   Sealog
 } from "../../../src/index.ts"
 import { RaftEngine } from "../../../src/services/engine/RaftEngine.ts"
 import { kek } from "../../support/MemoryNode.ts"
 
 const key = Buffer.from("key")
+const scansPerReading = 20
 const hourMillis = 3_600_000
 
 /** Runs a test on a node, and counts the timers that the node sets. */
 const onNode = <E>(
-  test: (timerCount: () => number) => Effect.Effect<void, E, KvStore | Leases>,
+  test: (timerCount: () => number) => Effect.Effect<void, E, KvStore | Leases | NodeStatus>,
   beginSealed = false
 ) =>
   Clock.clockWith((clock) => {
@@ -92,13 +94,17 @@ describe("an idle node", () => {
       Effect.fnUntraced(function* (timerCount) {
         const store = yield* KvStore
         yield* putLeased("1", 2 * hourMillis)
+        const { lastIndex } = yield* NodeStatus.status
         yield* TestClock.adjust(hourMillis)
         expect(yield* (yield* Leases).list).toMatchObject([{ remainingMillis: hourMillis }])
         yield* TestClock.adjust(hourMillis - 1)
         expect(yield* store.get(key)).toBeDefined()
         yield* TestClock.adjust("1 second")
         expect(yield* store.get(key)).toBeUndefined()
-        expect(timerCount()).toBeLessThan(1_000)
+        // The node also records the lease's remaining time, and then scans until it next reads all leases.
+        const recordCount = (yield* NodeStatus.status).lastIndex - lastIndex
+        expect(recordCount).toBeLessThan(40)
+        expect(timerCount() - recordCount * scansPerReading).toBeLessThan(1_000)
       })
     )
   )

@@ -38,9 +38,12 @@ const makeCluster = Effect.gen(function* () {
   const open = new Map<string, Opened>()
   const opening = (name: string, rebuildState = false) =>
     Effect.gen(function* () {
-      const member = Member.layerMemory({ cluster, nodeName: name as NodeName, rebuildState }).pipe(
-        Layer.provide([CounterMachine.layer, kek])
-      )
+      const member = Member.layerMemory({
+        cluster,
+        nodeName: name as NodeName,
+        rebuildState,
+        beginSealed: false
+      }).pipe(Layer.provide([CounterMachine.layer, kek]))
       const scope = yield* Scope.make()
       open.set(name, { scope, services: yield* Layer.buildWithScope(member, scope) })
     })

@@ -125,7 +125,7 @@ describe("a wrap flag that disagrees with the log", () => {
     // A rejected write waits this long. A write that should succeed must finish in time on a busy machine
     // too.
     const settings = { proposalTimeoutMillis: 2_000, cutoverTimeoutMillis: 10_000 }
-    return NodeWithParts.layerKvMemory({ disk, nodeName, settings }).pipe(
+    return NodeWithParts.layerKvMemory({ disk, nodeName, settings, beginSealed: false }).pipe(
       Layer.provide([Layer.provideMerge(flag, parts), quiet])
     )
   }

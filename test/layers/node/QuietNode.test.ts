@@ -52,11 +52,12 @@ const eventsAt = (level: string, lines: LogLines["all"]) =>
 
 const warningsIn = (lines: LogLines["all"]) =>
   lines.filter(
-    ({ level, message }) => level === "Warn" && String(message).includes("writes plaintext")
+    ({ level, message }) => level === "Warn" && String(message).includes("its log is plaintext")
   )
 
 it.effect.each([
-  [undefined, 3],
+  [false, 2],
+  [undefined, 0],
   [true, 0]
 ] as const)(
   "if the first of three founders sets `beginSealed` to %s, %i founders warn that they write plaintext",
@@ -82,23 +83,17 @@ describe.each(Object.entries(nodes))("an embedded node (layer: %s)", (_, nodeOf)
     })
   )
 
-  it.effect("warns once that it writes plaintext, unless `beginSealed` is given", () =>
-    Effect.gen(function* () {
-      expect(warningsIn(yield* inTime(linesOf(nodeOf({}))))).toHaveLength(1)
-      for (const beginSealed of [false, true]) {
-        expect(warningsIn(yield* inTime(linesOf(nodeOf({ beginSealed }))))).toEqual([])
-      }
-      const withoutKek = Layer.provide(nodeOf({}), KekProviderNone.layer)
-      expect(warningsIn(yield* inTime(linesOf(withoutKek)))).toEqual([])
-    })
-  )
-
-  it.effect("warns that it writes plaintext only at its first start, and not after a restart", () =>
-    Effect.gen(function* () {
-      const node = nodeOf({})
-      yield* inTime(linesOf(node))
-      expect(warningsIn(yield* inTime(linesOf(node)))).toEqual([])
-    })
+  it.effect(
+    "does not warn of plaintext if it begins encrypted, chose plaintext, or has no KEK",
+    () =>
+      Effect.gen(function* () {
+        const withoutKek = Layer.provide(nodeOf({}), KekProviderNone.layer)
+        const chosen = [undefined, false, true].map((beginSealed) => nodeOf({ beginSealed }))
+        for (const node of [...chosen, withoutKek]) {
+          for (const _ of ["first", "second"])
+            expect(warningsIn(yield* inTime(linesOf(node)))).toEqual([])
+        }
+      })
   )
 
   it.effect(

@@ -23,7 +23,7 @@ import {
 import { kek } from "../../support/MemoryNode.ts"
 import { text } from "../../support/NodeCalls.ts"
 
-const named = (name: string) => ({ nodeName: NodeName.make(name) })
+const named = (name: string) => ({ nodeName: NodeName.make(name), beginSealed: false })
 
 const quiet = Layer.succeed(References.MinimumLogLevel, "None")
 

@@ -133,7 +133,11 @@ it.live(
     Effect.gen(function* () {
       const database = new Database()
       const directory = yield* TemporaryDirectory.make("state")
-      const node = SharedNode.layerKv({ directory, settings: { compactionEntries: 1_000 } })
+      const node = SharedNode.layerKv({
+        directory,
+        beginSealed: false,
+        settings: { compactionEntries: 1_000 }
+      })
       const fill = Effect.andThen(
         Kv.put("a", "1"),
         Effect.replicateEffect(Kv.put("b", document), 25)

@@ -33,7 +33,7 @@ const quiet = Layer.succeed(References.MinimumLogLevel, "None")
 /** Each opening stands for a separate process. */
 const openerOf =
   (database: MemoryDatabase, settings?: SharedNode.Options["settings"]) => (directory?: string) =>
-    SharedNode.layerKv({ directory, settings }).pipe(
+    SharedNode.layerKv({ directory, settings, beginSealed: false }).pipe(
       Layer.provide([SharedLogMemory.layer({ database, log }), kek(), quiet])
     )
 

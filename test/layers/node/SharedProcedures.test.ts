@@ -484,9 +484,9 @@ scenario(
 scenario(
   "a warning from a node whose log is in a database includes the name of that log",
   function* (database) {
-    yield* database.open({})(Effect.void)
+    for (const beginSealed of [false, undefined]) yield* database.open({ beginSealed })(Effect.void)
     expect(database.lines.warnings).toMatchObject([
-      { message: expect.stringContaining("writes plaintext"), fields: { log } }
+      { message: expect.stringContaining("its log is plaintext"), fields: { log } }
     ])
   }
 )

@@ -146,10 +146,7 @@ recipe(
 recipe(
   "a log that is created during the manual's steps to encrypt many logs opens afterwards with `sealing: required`",
   function* () {
-    const [, option] = /^1\. .*`(beginSealed): true`/m.exec(
-      Manual.page(embed).split("### Encrypting many logs")[1]!
-    )!
-    const firstStep = { [option!]: true }
+    const firstStep = {}
     yield* open("old", plain)(write)
     expect(yield* open("old", firstStep)(read)).toBe(value)
     expect(yield* Effect.provide((yield* loops).encryptEveryLog, kek())).toEqual([])

@@ -84,11 +84,15 @@ class Database extends MemoryDatabase {
 
   open(options: SharedNode.Options, provider: Provider = kek()) {
     const shared = SharedLogMemory.layer({ database: this, log })
-    return Layer.provide(SharedNode.layerKv(options), [shared, provider])
+    return Layer.provide(SharedNode.layerKv({ beginSealed: false, ...options }), [shared, provider])
   }
 
   openMovable(options: Omit<MovableNode.Options, "nodeName">) {
-    const node = MovableNode.layerKv({ ...options, nodeName: NodeName.make("n1") })
+    const node = MovableNode.layerKv({
+      beginSealed: false,
+      ...options,
+      nodeName: NodeName.make("n1")
+    })
     return Layer.provide(node, [SharedLogMemory.layer({ database: this, log }), kek()])
   }
 

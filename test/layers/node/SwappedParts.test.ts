@@ -71,6 +71,7 @@ describe.each(Object.entries(nodes))(
             }
           })
         const node = open({
+          beginSealed: false,
           parts: {
             keystore: Layer.effect(Keystore, Effect.map(Keystore, watching("get"))),
             barrier: Layer.effect(
@@ -135,7 +136,10 @@ describe.each(["storage", "raft"] as const)(
           })
         )
       )
-      return { lost, node: Member.layerKv({ directory, nodeName, parts: { keystore } }) }
+      return {
+        lost,
+        node: Member.layerKv({ directory, nodeName, beginSealed: false, parts: { keystore } })
+      }
     })
     const halt = Replica.use(({ stopped }) => Effect.flip(stopped))
 

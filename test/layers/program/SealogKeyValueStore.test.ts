@@ -28,7 +28,7 @@ import { kek } from "../../support/MemoryNode.ts"
 import { text } from "../../support/NodeCalls.ts"
 
 const nodeOn = (disk: MemoryDisk) =>
-  Sealog.layerKvMemory({ disk, nodeName: NodeName.make("n1") }).pipe(
+  Sealog.layerKvMemory({ disk, nodeName: NodeName.make("n1"), beginSealed: false }).pipe(
     Layer.provide([kek(), Layer.succeed(References.MinimumLogLevel, "None")])
   )
 
