@@ -290,7 +290,7 @@ export const ballastBytes = Flag.Int("ballast-bytes").pipe(
 export const beginInPlaintext = Flag.Boolean("begin-in-plaintext").pipe(
   Flag.withFallbackConfig(Config.Boolean(variableOf("begin-in-plaintext"))),
   Flag.withDescription(
-    "Create a new cluster without encryption even though this node has a KEK; see `encryption enable`"
+    "Keep the store in plaintext even though a KEK is given, until you run `encryption enable`"
   ),
   Flag.withDefault(false)
 )

@@ -20,6 +20,7 @@ import type { KekProvider } from "../../../services/encryption/KekProvider.ts"
 import { RaftEngine } from "../../../services/engine/RaftEngine.ts"
 import { Rebuilds } from "../../../services/integrity/Rebuilds.ts"
 import type { NodeSettingsInput } from "../../../services/node/NodeConfig.ts"
+import { NodeStatus } from "../../../services/node/NodeStatus.ts"
 import { OpenFiles } from "../../../services/storage/OpenFiles.ts"
 import * as NodeFront from "../../front/NodeFront.ts"
 import type * as DatabaseNode from "../../node/DatabaseNode.ts"
@@ -117,7 +118,9 @@ export const run: (
   const halt = engine.halted()
   if (halt !== undefined && halt.servesStaleReads !== true) return yield* awaitHalt
   const otherAddresses = addressesOf({ peer: peerAddress, metrics: metricsServer?.address })
-  const becomeReady = Effect.map(CatchUp.withLeader(engine), () => health.serving())
+  const becomeReady = Effect.map(CatchUp.withLeader(engine), () => health.serving()).pipe(
+    Effect.andThen(Effect.provideContext(warnOfPlaintext, node))
+  )
   yield* Effect.forkScoped(becomeReady, { startImmediately: true })
   // The node keeps serving even if the ready line cannot be written.
   const readyLine = JSON.stringify({ ready: true, listen: bound, ...otherAddresses })
@@ -131,6 +134,19 @@ export const run: (
   yield* Layer.build(backgroundTasks).pipe(Effect.provideContext(front))
   return yield* Effect.raceFirst(awaitHalt, ousted ?? Effect.never)
 }, Effect.scoped)
+
+/** Run this after the node has caught up, because a new or lagging member does not know the phase. */
+const warnOfPlaintext: Effect.Effect<void, never, NodeStatus> = NodeStatus.use(({ read }) => {
+  const { awaitsEncryption, isInDatabase } = read()
+  if (awaitsEncryption !== true) return Effect.void
+  const finding =
+    isInDatabase === true
+      ? "this instance has a KEK, but the log in the database is not encrypted. If the log was encrypted before, its rows have been replaced: stop the service, and restore the database. Otherwise, once every instance has the KEK,"
+      : "this node has a KEK, but the store is not encrypted. Once every member has the KEK,"
+  return Effect.logWarning(
+    `${finding} run \`sealog encryption enable\`. To keep plaintext instead, pass --begin-in-plaintext`
+  )
+})
 
 const settingsOf = (options: Common): NodeSettingsInput => ({
   ...(options.compactionEntries && { compactionEntries: options.compactionEntries }),
