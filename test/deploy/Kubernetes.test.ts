@@ -222,8 +222,8 @@ describe("backup and restore on Kubernetes", () => {
         .replaceAll(from!, to!)
         .match(/kubectl exec .+?(?= &&|$)/gm)!
         .map((line) => done(pods.executeLine(line)))
-      expect(commands).toHaveLength(7)
-      const [save, verify, restore, invite, encrypt, status, count] = commands
+      expect(commands).toHaveLength(6)
+      const [save, verify, restore, invite, status, count] = commands
       yield* done(pods.execute("sealog-0", "kv", "put", "orders/1", "two books"))
       yield* save!
       expect(yield* verify!).toContain("1 with encrypted values")
@@ -243,7 +243,7 @@ describe("backup and restore on Kubernetes", () => {
         (text) => text.match(/ voter +(Leader|Follower)/g)?.[2]
       )
       yield* answered(threeVoters)
-      yield* encrypt!
+      yield* done(pods.execute("sealog-0", "encryption", "audit"))
       expect(yield* count!).toBe("1")
 
       // Each pod also starts with the manifest's own settings.

@@ -124,9 +124,7 @@ describe("a snapshot file that release e7b9fa7 saved", () => {
       expect(showsNames(restored, pairs)).toBe(false)
       yield* serveAt(restored, kek)
       yield* expectReadable(restored, pairs)
-      // The file has values from phase 0, which stay in plaintext until a rewrite.
-      expect(yield* blamedForNames(restored)).toEqual([])
-      yield* succeed("encryption", "enable", "--yes", ...socketOf(restored))
+      yield* audit(restored, 0)
       expect(showsNames(restored, pairs)).toBe(false)
     })
   )

@@ -11,7 +11,8 @@ import * as Result from "effect/Result"
 import * as ReplicatedState from "../apply/ReplicatedState.ts"
 import type { WrappedKey } from "../encryption/SidecarState.ts"
 import * as WriterRegistry from "../encryption/WriterRegistry.ts"
-import type { ClusterId, GroupId, KeyId, MemberId, Revision } from "../Ids.ts"
+import type { ClusterId, GroupId, KeyId, LogIndex, MemberId, Revision } from "../Ids.ts"
+import { invariant } from "../Invariant.ts"
 import { revisionsAhead } from "../Limits.ts"
 import type { Member } from "../members/Member.ts"
 import * as Members from "../members/Members.ts"
@@ -63,7 +64,7 @@ export interface NewLife {
   readonly clusterId: ClusterId
   /** The only member of the restored cluster. */
   readonly member: Omit<Member, "id">
-  /** The new active data keys, if the old cluster had data keys. */
+  /** The new active data keys, unless the cluster remains without data keys. */
   readonly keys: { readonly storage: WrappedKey; readonly raft: WrappedKey } | undefined
   /**
    * If true, the clients' access files stay valid. The risk is that the old cluster's machines can then
@@ -119,6 +120,33 @@ export function begun(
     keys: [...old.sidecar.keys, ...newKeys].toSorted((a, b) => a.id - b.id),
     ...(keys && { active: { storage: keys.storage.id, raft: keys.raft.id } })
   }
+  return state
+}
+
+/**
+ * Makes the state of {@link begun} that of a cluster which was encrypted before its first write. The caller
+ * must seal every plaintext value before it reaches the new files.
+ *
+ * Each step of the cutover that the old cluster lacked takes one log index, as its entry would have. The new
+ * log begins after these indexes, so it holds only sealed entries.
+ */
+export function sealedFromStart(
+  begunState: ReplicatedState.ReplicatedState
+): ReplicatedState.ReplicatedState {
+  const { applied, members, sidecar } = begunState
+  invariant(sidecar.active.storage !== 0, "an encrypted cluster has data keys")
+  let { index } = applied
+  const nextIndex = () => ++index as LogIndex
+  const state = begunState.copy()
+  state.sidecar = {
+    ...sidecar,
+    storageEnvelopeIndex: sidecar.storageEnvelopeIndex || nextIndex(),
+    // From now on, a plaintext value of any revision is damage.
+    storageEnvelopeRevision: 0 as Revision,
+    raftEnvelopeCutoverIndex: sidecar.raftEnvelopeCutoverIndex || nextIndex()
+  }
+  state.applied = { ...applied, index }
+  state.members = { ...members, isSealedFromStart: true }
   return state
 }
 

@@ -34,6 +34,7 @@ export const command = Command.make(
       Flag.withDescription("Directory to create for the new cluster")
     ),
     ...KekSource.flags,
+    beginInPlaintext: Flags.beginInPlaintext,
     keepsAccess: Snapshot.keepsAccess,
     skipsDamaged: SkipDamaged.flag
   },
@@ -41,8 +42,9 @@ export const command = Command.make(
     yield* ConfigFile.requireComplete(flags)
     const { recover } = yield* Effect.promise(() => import("../operations/Recovery.ts"))
     const { warningsOf } = yield* Effect.promise(() => import("../operations/SnapshotRestore.ts"))
+    const beginSealed = !flags.beginInPlaintext
     const result = yield* Effect.provide(
-      Progress.metered(recover({ directory, into, keepsAccess, skipsDamaged })),
+      Progress.metered(recover({ directory, into, keepsAccess, skipsDamaged, beginSealed })),
       yield* KekSource.layerOf(flags)
     )
     const {
@@ -93,7 +95,7 @@ export const command = Command.make(
       },
       text: `${into} has ${keyCount} keys, recovered from ${nodeName}'s ${source} up to entry ${lastIndex}${open}\n${ifCache}${missing}\nthis is a new cluster, so recover on one node only: start ${nodeName} on this directory, then let other nodes join with empty directories; never start the old members again${RestoredAccess.textOf(result)}`
     })
-    yield* Warnings.print(warningsOf(into, result))
+    yield* Warnings.print(warningsOf(result))
     if (incomplete !== undefined) return yield* new AnswerTellsFailure({ cause: incomplete })
   })
 ).pipe(

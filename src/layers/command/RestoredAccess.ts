@@ -15,7 +15,12 @@ export const jsonOf = ({ clients, fingerprint, slots = [] }: Restored): object =
 
 /** Returns the closing lines of the command's text, each after a line break. */
 export const textOf = (restored: Restored): string =>
-  `${slotsText(restored)}${clientsText(restored)}`
+  `${encryptionText(restored)}${slotsText(restored)}${clientsText(restored)}`
+
+const encryptionText = ({ isEncrypted }: Restored): string =>
+  isEncrypted === true
+    ? "\nthe new store is encrypted, and cannot be read without the KEK"
+    : "\nthe new store is not encrypted"
 
 function slotsText({ slots = [] }: Restored): string {
   if (slots.length === 0) return ""

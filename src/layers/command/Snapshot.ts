@@ -221,6 +221,7 @@ const restore = Command.make(
     directory: Flags.dataDirectory,
     nodeName: Flags.nodeName,
     ...KekSource.flags,
+    beginInPlaintext: Flags.beginInPlaintext,
     keepsAccess,
     skipsDamaged: SkipDamaged.flag,
     ...authenticationFlags
@@ -238,13 +239,14 @@ const restore = Command.make(
           nodeName,
           keepsAccess,
           skipsDamaged,
+          beginSealed: !flags.beginInPlaintext,
           authentication: flags
         })
       ),
       yield* KekSource.layerOf(flags)
     )
     const { clusterId, head, isAuthenticated: authenticated, keyCount } = result
-    const kek = head.slot === undefined ? "" : " and the KEK"
+    const kek = head.slot === undefined && result.isEncrypted !== true ? "" : " and the KEK"
     yield* Output.answer({
       json: {
         directory,
@@ -258,7 +260,7 @@ const restore = Command.make(
       },
       text: `${directory} has ${keyCount} keys, restored from ${textOf(head)}${authenticated ? "" : `; ${unauthenticatedNote}`}\nthis is a new cluster, so restore on one node only: start ${nodeName} on this directory with \`sealog serve\`${kek}, then let the other nodes join with empty directories${RestoredAccess.textOf(result)}`
     })
-    yield* Warnings.print(SnapshotRestore.warningsOf(directory, result))
+    yield* Warnings.print(SnapshotRestore.warningsOf(result))
   })
 ).pipe(
   Command.withDescription(

@@ -66,6 +66,8 @@ export interface Options {
   readonly keepsAccess: boolean
   /** Leaves out damaged keys instead of failing, and lists them in `lost`. Default: false. */
   readonly skipsDamaged?: boolean | undefined
+  /** As in a restore: unless this is false, a KEK encrypts the new store. */
+  readonly beginSealed?: boolean | undefined
 }
 
 /** The state of the survivor's log. */
@@ -158,7 +160,7 @@ export interface Restoration extends SnapshotRestore.Restored {
 }
 
 const restoreAll = Effect.fnUntraced(function* (
-  { directory, into, keepsAccess }: Options,
+  { beginSealed, directory, into, keepsAccess }: Options,
   copy: string
 ) {
   const { generation } = (yield* readLog(copy)).pointer
@@ -175,7 +177,8 @@ const restoreAll = Effect.fnUntraced(function* (
       input,
       directory: into,
       nodeName,
-      keepsAccess
+      keepsAccess,
+      beginSealed
     })
     const possibleRetryCount = doubts.countThrough(position.index)
     return { ...created, survivor, halt, kept: position, possibleRetryCount }
@@ -202,7 +205,7 @@ const rescue = Effect.fnUntraced(function* (copy: string) {
  * row, because any outcome of that entry would be a guess. Only the records of sessions are passed.
  */
 const restoreRest = Effect.fnUntraced(function* (
-  { directory, into, keepsAccess }: Options,
+  { beginSealed, directory, into, keepsAccess }: Options,
   { log, original, reachable }: Effect.Success<ReturnType<typeof rescue>>
 ) {
   // A log that was never compacted holds every write.
@@ -243,6 +246,7 @@ const restoreRest = Effect.fnUntraced(function* (
       directory: into,
       nodeName: survivor.nodeName,
       keepsAccess,
+      beginSealed,
       skipsDamaged: true
     })
     const isLogLost = log === undefined || survivor.lastIndex < rescued.appliedIndex

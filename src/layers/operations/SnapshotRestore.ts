@@ -3,13 +3,17 @@
  * directory is the only member at first. Other nodes join with empty directories.
  *
  * No node starts on the directory until it is complete. The new cluster has a new id, so members of the old
- * cluster never mistake it for their own. Proof: `test/e2e/Snapshot.test.ts`.
+ * cluster never mistake it for their own. With a KEK, each plaintext value is sealed before it is written.
+ * Proof: `test/e2e/Snapshot.test.ts`, `test/layers/operations/RestoredEncryption.test.ts`.
  */
 
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Stream from "effect/Stream"
 import type { ReplicatedState } from "../../domain/apply/ReplicatedState.ts"
+import * as SealedValueStore from "../../domain/apply/SealedValueStore.ts"
+import * as SealsRecord from "../../domain/apply/SealsRecord.ts"
+import { KekUnavailable } from "../../domain/encryption/Errors.ts"
 import type { KeySlot } from "../../domain/encryption/KeySlot.ts"
 import type { WrappedKey } from "../../domain/encryption/SidecarState.ts"
 import type {
@@ -17,7 +21,6 @@ import type {
   Incarnation,
   KeyId,
   LeaseId,
-  LogIndex,
   MemberId,
   NodeName
 } from "../../domain/Ids.ts"
@@ -28,13 +31,14 @@ import * as Value from "../../domain/kv/Value.ts"
 import * as Level from "../../domain/level/Level.ts"
 import * as ClusterKeyId from "../../domain/members/ClusterKeyId.ts"
 import * as NodeKey from "../../domain/peer/NodeKey.ts"
+import * as Position from "../../domain/raft/Position.ts"
 import * as CopyCheck from "../../domain/snapshot/CopyCheck.ts"
 import { SnapshotCorrupted } from "../../domain/snapshot/Errors.ts"
 import { RestoredRows } from "../../domain/snapshot/RestoredRows.ts"
 import * as SnapshotCheck from "../../domain/snapshot/SnapshotCheck.ts"
 import type { Head } from "../../domain/snapshot/SnapshotFile.ts"
 import * as SnapshotState from "../../domain/snapshot/SnapshotState.ts"
-import type { TableRow } from "../../domain/snapshot/SnapshotStream.ts"
+import type { SnapshotOf, TableRow } from "../../domain/snapshot/SnapshotStream.ts"
 import { LevelLimit } from "../../services/administration/LevelLimit.ts"
 import type { KekProvider } from "../../services/encryption/KekProvider.ts"
 import { Keystore } from "../../services/encryption/Keystore.ts"
@@ -70,6 +74,8 @@ export interface Options {
   readonly authentication?: SnapshotReading.Authentication
   /** Leaves out damaged keys instead of failing, and lists them in `lost`. Default: false. */
   readonly skipsDamaged?: boolean | undefined
+  /** See {@link ProgramOptions.beginSealed}. */
+  readonly beginSealed?: boolean | undefined
 }
 
 /** The result of {@link restoreSnapshot}. */
@@ -84,10 +90,7 @@ export type Restored = {
   readonly clusterId: ClusterId
   /** True if the new cluster refuses local users without an access file, as the old cluster did. */
   readonly isClosed?: boolean
-  /**
-   * False if the new cluster holds or writes plaintext, because the old cluster did when it saved the
-   * snapshot. The snapshot file itself can be encrypted all the same.
-   */
+  /** False if the new cluster holds or writes plaintext. That takes `beginSealed: false`, or no KEK. */
   readonly isEncrypted?: boolean
   /** The slots whose KEKs open the new cluster. A slot that was removed after the snapshot is back. */
   readonly slots?: ReadonlyArray<KeySlot>
@@ -135,6 +138,12 @@ export interface ProgramOptions {
   readonly fingerprint?: string | undefined
   /** Leaves out damaged keys instead of failing, and lists them in `lost`. Default: false. */
   readonly skipsDamaged?: boolean | undefined
+  /**
+   * By default, a restore that has a KEK encrypts the new store, even if the old store was plaintext. With
+   * `false`, the new store is only as encrypted as the old one was. With `true`, a KEK source that returns
+   * no KEK is an error.
+   */
+  readonly beginSealed?: boolean | undefined
 }
 
 /**
@@ -158,6 +167,7 @@ export const restoreSnapshot = (
         "fingerprint",
         "keepsAccess",
         "skipsDamaged",
+        "beginSealed",
         "allowsUnauthenticated"
       )
     )
@@ -176,30 +186,24 @@ const fromProgram = ({
         ...target,
         input,
         keepsAccess,
+        beginSealed:
+          target.beginSealed === undefined
+            ? undefined
+            : OptionArguments.switchOf(target, "beginSealed"),
         authentication: { allowsUnauthenticated, fingerprint }
       })
     )
   ).pipe(
     Stream.tap((event) =>
-      Effect.forEach(
-        event._tag === "Done" ? warningsOf(target.directory, event.result) : [],
-        (text) => Effect.logWarning(text)
+      Effect.forEach(event._tag === "Done" ? warningsOf(event.result) : [], (text) =>
+        Effect.logWarning(text)
       )
     )
   )
 
 /** Returns the warnings about a restored or recovered store. */
-export const warningsOf = (
-  directory: string,
-  { fingerprint, isEncrypted, slots }: Restored
-): ReadonlyArray<string> => [
-  ...(isEncrypted === false
-    ? [
-        `the store in ${directory} is not encrypted: its data come from a cluster that was not fully encrypted, so values and new writes can lie on disk in plaintext. To encrypt it, start the node with a KEK, and run \`sealog encryption enable\`, or \`encryptEverything\` in a program`
-      ]
-    : []),
-  ...(fingerprint === undefined ? [] : FingerprintChange.warningsOf(slots, fingerprint))
-]
+export const warningsOf = ({ fingerprint, slots }: Restored): ReadonlyArray<string> =>
+  fingerprint === undefined ? [] : FingerprintChange.warningsOf(slots, fingerprint)
 
 type Report = Procedure.Report<Event>
 const ignoreEvents: Report = () => Effect.void
@@ -234,6 +238,7 @@ const partsIn = (directory: string) =>
 export const restoreHere = Effect.fnUntraced(function* (
   {
     authentication = { allowsUnauthenticated: false },
+    beginSealed,
     input,
     keepsAccess,
     nodeName,
@@ -250,13 +255,15 @@ export const restoreHere = Effect.fnUntraced(function* (
   const old = new SnapshotState.SnapshotState()
   let origin: Pick<Restored, "head" | "isAuthenticated"> | undefined
   let keyCount = 0
-  let hasPlaintext = false
-  const life = { clusterId, member, keepsAccess, level: yield* LevelLimit }
+  let plaintextCount = 0
+  const { encryption, hasKek } = yield* Keystore
+  const encrypts = beginSealed === undefined ? hasKek : beginSealed && encryption !== "off"
+  const life = { clusterId, member, keepsAccess, encrypts, level: yield* LevelLimit }
   const begin = yield* Effect.cached(writeState(staging, old, life, createNodeKey))
   const loadReading = yield* Effect.cached(readingOf(old))
   const salvage = skipsDamaged === true ? new RestoredRows() : undefined
   yield* report({ _tag: "Step", step: "copy" })
-  const of = yield* SnapshotReading.read(InputFile.reporting(input, report), {
+  const saved = yield* SnapshotReading.read(InputFile.reporting(input, report), {
     authentication,
     begin: (head, isAuthenticated) =>
       Effect.sync(() => {
@@ -269,7 +276,7 @@ export const restoreHere = Effect.fnUntraced(function* (
           return row.table === "kv" || row.table === "leases"
         })
         if (storeRows.length === 0) return
-        yield* begin
+        const { seal } = yield* begin
         const reading = yield* loadReading
         if (
           salvage === undefined &&
@@ -280,14 +287,17 @@ export const restoreHere = Effect.fnUntraced(function* (
         const soundRows = salvage
           ? storeRows.flatMap((row) => salvage.rowsFor(row, reading))
           : storeRows
-        const keyRows = soundRows.filter(({ table }) => table === "kv")
-        keyCount += keyRows.length
-        hasPlaintext ||= keyRows.some(({ value }) => !Value.isSealedIn(value))
-        yield* staging.write(soundRows)
+        keyCount += soundRows.filter(({ table }) => table === "kv").length
+        plaintextCount += soundRows.filter(isPlaintext).length
+        yield* staging.write(
+          encrypts ? soundRows.map((row) => (isPlaintext(row) ? seal(row) : row)) : soundRows
+        )
       })
   })
-  const { access, level } = yield* begin
+  const { access, addedIndexCount, level } = yield* begin
+  const of = afterCutover(saved, addedIndexCount)
   if (salvage !== undefined) yield* staging.write(salvage.end(Node.groupId))
+  if (encrypts) yield* staging.write([sealsRowOf(plaintextCount)])
   staging.begunAt(of.ceiling)
   yield* report({ _tag: "Step", step: "check" })
   const reader = yield* staging.complete
@@ -298,8 +308,25 @@ export const restoreHere = Effect.fnUntraced(function* (
   const losses: Pick<Restored, "damagedLeases" | "lost"> = salvage
     ? { lost: salvage.lost, damagedLeases: salvage.damagedLeases }
     : {}
-  const isEncrypted = of.cutover !== 0 && !hasPlaintext
+  const isEncrypted = encrypts || (of.cutover !== 0 && plaintextCount === 0)
   return { ...origin, keyCount, clusterId, ...access, isEncrypted, ...losses } satisfies Restored
+})
+
+/** Returns the snapshot's position after the indexes that `sealedFromStart` has added, if any. */
+function afterCutover(saved: SnapshotOf, addedIndexCount: number): SnapshotOf {
+  if (addedIndexCount === 0) return saved
+  const ceiling = Position.plus(saved.ceiling, addedIndexCount)
+  return { ...saved, ceiling, cutover: saved.cutover || ceiling }
+}
+
+const isPlaintext = ({ table, value }: TableRow): boolean =>
+  table === "kv" && !Value.isSealedIn(value)
+
+/** The record of how many values the new storage data key has sealed. */
+const sealsRowOf = (storage: number): TableRow => ({
+  table: "sidecar",
+  key: SealsRecord.key,
+  value: SealsRecord.encode(Node.groupId, { storage, raft: 0 })
 })
 
 /** Unwraps the old cluster's storage keys, with which the rows are verified. */
@@ -312,29 +339,48 @@ const readingOf = Effect.fnUntraced(function* (snapshot: SnapshotState.SnapshotS
   return CopyCheck.readingOf(old, keystore.get)
 })
 
-/** Writes the new cluster's metadata, which precedes the key-value rows. Returns its level and access. */
+/** Writes the new cluster's metadata, which precedes the key-value rows. */
 const writeState = Effect.fnUntraced(function* (
   staging: Staging,
   snapshot: SnapshotState.SnapshotState,
-  life: Omit<SnapshotState.NewLife, "keys">,
+  { encrypts, ...life }: Omit<SnapshotState.NewLife, "keys"> & { readonly encrypts: boolean },
   createNodeKey: FirstNodeKey.Create
 ) {
   const old = yield* Effect.fromResult(snapshot.load(Node.groupId))
   invariant(old !== undefined, "a snapshot has a state")
-  const keys = yield* generateKeys(life.clusterId, old.sidecar.keys, old.applied.index)
+  const keystore = yield* Keystore
+  const wasSealing = old.sidecar.storageEnvelopeIndex !== 0
+  const keys =
+    encrypts || old.sidecar.keys.length > 0
+      ? yield* generateKeys(life.clusterId, old, { isFirst: encrypts && !wasSealing })
+      : undefined
   const level = Math.max(life.level, old.members.level)
-  const sealsNodeKey = level >= Level.sealedNodeKeys && old.sidecar.storageEnvelopeIndex !== 0
+  const sealsNodeKey = level >= Level.sealedNodeKeys && (encrypts || wasSealing)
   const pin = yield* createNodeKey(sealsNodeKey ? keys?.storage : undefined)
-  const state = SnapshotState.begun(old, { ...life, keys, member: { ...life.member, pin } })
+  const begun = SnapshotState.begun(old, { ...life, keys, member: { ...life.member, pin } })
+  const state = encrypts ? SnapshotState.sealedFromStart(begun) : begun
   if (keys !== undefined) {
-    // Load the new storage data key. The restored state needs it to encrypt the names of the stored keys.
-    const keystore = yield* Keystore
+    // Load the new storage data key, which encrypts the names of the stored keys and the plaintext values.
     yield* keystore.unwrap([keys.storage])
     staging.unlock(keystore.get)
   }
   const rows: ReadonlyArray<TableRow> = SnapshotState.rowsOf(state)
   yield* staging.write(rows)
-  return { level: state.members.level, access: accessOf(old, state, yield* Keystore) }
+  // The old state says which values may be plaintext, and the new one says under which key to seal them.
+  const { active, keys: dataKeys } = state.sidecar
+  const sidecar = { ...old.sidecar, active, keys: dataKeys }
+  const sealing = CopyCheck.readingOf({ ...old, sidecar }, keystore.get)
+  return {
+    level,
+    access: accessOf(old, state, keystore),
+    addedIndexCount: state.applied.index - old.applied.index,
+    /** Seals a plaintext row of `kv` that has passed its check. */
+    seal: (row: TableRow): TableRow => {
+      const value = SealedValueStore.resealed(row, sealing)
+      invariant(value !== undefined, "a sound plaintext value can be sealed")
+      return { ...row, value }
+    }
+  }
 })
 
 type Access = Pick<Restored, "clients" | "fingerprint" | "isClosed" | "slots">
@@ -358,25 +404,33 @@ function accessOf(
 
 /**
  * Generates new active data keys, so that the old cluster's data keys cannot decrypt new data. The KEKs that
- * protect the old data keys also protect the new ones. Returns `undefined` if the old cluster had no data
- * keys.
+ * protect the old data keys also protect the new ones. `isFirst` says that they begin the encryption.
  */
 const generateKeys = Effect.fnUntraced(function* (
   clusterId: ClusterId,
-  oldKeys: ReadonlyArray<WrappedKey>,
-  createdIndex: LogIndex
+  { applied, sidecar: { keys: oldKeys } }: ReplicatedState,
+  options: { readonly isFirst: boolean }
 ) {
-  if (oldKeys.length === 0) return undefined
   const keystore = yield* Keystore
   const usedIds = new Set<KeyId>(oldKeys.map(({ id }) => id))
-  const draw = Effect.fnUntraced(function* (purpose: WrappedKey["purpose"]) {
-    const drawing = { purpose, clusterId, taken: usedIds, beside: oldKeys[0]!.wrapped }
-    const { keyId: id, wrapped } = yield* keystore.draw(drawing)
+  const beside = oldKeys[0] && { beside: oldKeys[0].wrapped }
+  const draw = Effect.fnUntraced(function* (purpose: WrappedKey["purpose"], isFirst = false) {
+    const drawing = { purpose, clusterId, taken: usedIds, isFirst, ...beside }
+    const { keyId: id, wrapped } = yield* Effect.mapError(keystore.draw(drawing), (refusal) =>
+      isFirst ? withPlaintextAdvice(refusal) : refusal
+    )
     usedIds.add(id)
-    return { id, purpose, clusterId, wrapped, createdIndex }
+    return { id, purpose, clusterId, wrapped, createdIndex: applied.index }
   })
-  return { storage: yield* draw("storage"), raft: yield* draw("raft") }
+  return { storage: yield* draw("storage", options.isFirst), raft: yield* draw("raft") }
 })
+
+/** Another KEK is no general cure, because only the refused KEK may open the snapshot. */
+const withPlaintextAdvice = (refusal: KekUnavailable): KekUnavailable =>
+  new KekUnavailable({
+    ...refusal,
+    advice: `${refusal.advice ?? "provide a KEK"}. Or restore without encryption: pass --begin-in-plaintext, or \`beginSealed: false\` in a program`
+  })
 
 /** Installs the restored state, and records this node as member 1 of the new cluster. */
 const install = Effect.fnUntraced(function* (
@@ -387,7 +441,7 @@ const install = Effect.fnUntraced(function* (
     record: { clusterId, incarnation, nodeName }
   }: {
     readonly level: number
-    readonly of: Effect.Success<ReturnType<typeof SnapshotReading.read>>
+    readonly of: SnapshotOf
     readonly record: {
       readonly clusterId: ClusterId
       readonly incarnation: Incarnation

@@ -3,17 +3,15 @@ import { writeFileSync } from "node:fs"
 import { join } from "node:path"
 import { expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
-import * as Logger from "effect/Logger"
-import { Kv, NodeName, restoreSnapshot, runProcedure, Sealog } from "../../../../src/index.ts"
+import { Kv, NodeName, Sealog } from "../../../../src/index.ts"
 import * as CommandInProcess from "../../../support/CommandInProcess.ts"
-import { LogLines } from "../../../support/LogLines.ts"
 import { kek, kekValue } from "../../../support/MemoryNode.ts"
+import { status } from "../../../support/NodeCalls.ts"
 import { temporaryDirectory } from "../../../support/ProcessSealog.ts"
 import { servedNodeAt } from "../../../support/ServedNode.ts"
 
 const steps = ["enable-storage-envelope", "enable-raft-envelope", "rewrite"]
 const nodeName = NodeName.make("n1")
-const plaintextWarning = /is not encrypted.*`sealog encryption enable`/
 
 const serve = Effect.fnUntraced(function* (settings = {}) {
   const { address, node } = yield* servedNodeAt({ settings })
@@ -61,56 +59,35 @@ it.live.each([
 )
 
 it.live(
-  "the command and the procedure warn when they restore a backup from before the end of the rewrite",
+  "with `--begin-in-plaintext`, only a backup from after the rewrite is reported as encrypted",
   () =>
     Effect.gen(function* () {
       const [sealog, at] = [yield* serve(), yield* folder]
       for (const step of ["status", ...steps]) {
-        const isEncrypted = step === "rewrite"
         yield* sealog("encryption", step)
         // From the first step on, the backup has encrypted rows beside its plaintext ones.
         expect(yield* sealog("kv", "put", `after/${step}`, "v")).toMatchObject({ code: 0 })
         yield* sealog("snapshot", "save", "--out", at(step))
-        const flags = [
-          "--name",
-          "n1",
-          "--data-dir",
-          at(`${step}.1`),
-          "--kek-file",
-          at("kek"),
-          "--json"
-        ]
-        const { stderr, stdout } = yield* CommandInProcess.run([
-          "snapshot",
-          "restore",
-          at(step),
-          ...flags
+        const { stdout } = yield* CommandInProcess.run([
+          ...["snapshot", "restore", at(step), "--name", "n1", "--data-dir", at(`${step}.1`)],
+          ...["--kek-file", at("kek"), "--begin-in-plaintext", "--json"]
         ])
-        expect([JSON.parse(stdout).encrypted, plaintextWarning.test(stderr)], step).toEqual([
-          isEncrypted,
-          !isEncrypted
-        ])
-        const lines = new LogLines()
-        const restore = restoreSnapshot({ from: at(step), directory: at(`${step}.2`), nodeName })
-        expect(
-          yield* Effect.provide(runProcedure(restore), [kek(), Logger.layer([lines.logger])])
-        ).toMatchObject({ isEncrypted })
-        expect(lines.warnings).toHaveLength(isEncrypted ? 0 : 1)
+        expect(JSON.parse(stdout).encrypted, step).toBe(step === "rewrite")
       }
     })
 )
 
-it.live.each([false, true])(
-  "`recover` warns only of a plaintext store, even if it is empty (encrypted: %s)",
-  (beginSealed) =>
-    Effect.gen(function* () {
-      const at = yield* folder
-      const node = Sealog.layerKv({ directory: at("old"), nodeName, beginSealed })
-      yield* Kv.get("a").pipe(Effect.provide(node), Effect.provide(kek()))
-      for (const more of [[], ["--skip-damaged"]]) {
-        const flags = ["--data-dir", at("old"), "--into", at(`new${more}`), "--kek-file", at("kek")]
-        const { code, stderr } = yield* CommandInProcess.run(["recover", ...flags, ...more])
-        expect([code, plaintextWarning.test(stderr)]).toEqual([0, !beginSealed])
-      }
-    })
+it.live("`recover` encrypts a plaintext store even if it is empty", () =>
+  Effect.gen(function* () {
+    const at = yield* folder
+    const on = (name: string) =>
+      Effect.provide(Sealog.layerKv({ directory: at(name), nodeName, beginSealed: false }))
+    yield* on("old")(Kv.get("a"))
+    for (const more of [[], ["--skip-damaged"]]) {
+      const flags = ["--data-dir", at("old"), "--into", at(`new${more}`), "--kek-file", at("kek")]
+      const { stdout } = yield* CommandInProcess.run(["recover", ...flags, ...more])
+      expect(stdout).toContain("the new store is encrypted")
+      expect((yield* on(`new${more}`)(status)).phase).toBe(2)
+    }
+  }).pipe(Effect.provide(kek()))
 )
