@@ -27,11 +27,12 @@ it.live(
       const nodes = yield* Effect.forEach(
         all,
         ({ directory, nodeName }) =>
-          Member.layerKv({ directory, nodeName: NodeName.make(nodeName), bootstrap }).pipe(
-            Layer.provide(kek()),
-            Layer.build,
-            Scope.provide(members)
-          ),
+          Member.layerKv({
+            directory,
+            nodeName: NodeName.make(nodeName),
+            bootstrap,
+            beginSealed: false
+          }).pipe(Layer.provide(kek()), Layer.build, Scope.provide(members)),
         { concurrency: "unbounded" }
       )
       const [first] = nodes
@@ -46,14 +47,20 @@ it.live(
 
       const { directory, nodeName } = all[0]!
       const database = SharedLogMemory.layer({ database: new MemoryDatabase(), log: "orders" })
-      const movable = MovableNode.layerKv({ directory, nodeName: NodeName.make(nodeName) })
+      const movable = MovableNode.layerKv({
+        directory,
+        nodeName: NodeName.make(nodeName),
+        beginSealed: false
+      })
       yield* Effect.gen(function* () {
         assert.strictEqual(yield* get("b"), "of one")
         yield* (yield* LogMove).move
         yield* put("c", "in a database")
       }).pipe(Effect.provide(movable.pipe(Layer.provide([database, kek()]))))
       const readValues = Effect.all([get("a"), get("b"), get("c")])
-      const shared = SharedNode.layerKv().pipe(Layer.provide([database, kek()]))
+      const shared = SharedNode.layerKv({ beginSealed: false }).pipe(
+        Layer.provide([database, kek()])
+      )
       assert.deepStrictEqual(yield* Effect.provide(readValues, shared), [
         "of three",
         "of one",

@@ -62,7 +62,7 @@ const cutOverWatched = Effect.fnUntraced(function* (
   barrierOf: (steps: Array<WatchedBarrier.Step>) => Layer.Layer<QuiescenceBarrier>
 ) {
   const steps: Array<WatchedBarrier.Step> = []
-  const node = NodeWithParts.layerKvMemory({ disk: slowDisk(), nodeName })
+  const node = NodeWithParts.layerKvMemory({ disk: slowDisk(), nodeName, beginSealed: false })
   const done = yield* program.pipe(
     Effect.provide(Layer.provide(node, partsOf(barrierOf(steps)))),
     Effect.result
@@ -114,8 +114,14 @@ describe("a custom keystore that the embedding program supplies", () => {
   })
 
   it.live.each([
-    ["in memory", () => NodeWithParts.layerKvMemory({ disk: new MemoryDisk(), nodeName })],
-    ["on LMDB", () => NodeWithParts.layerKv({ directory: directory(), nodeName })]
+    [
+      "in memory",
+      () => NodeWithParts.layerKvMemory({ disk: new MemoryDisk(), nodeName, beginSealed: false })
+    ],
+    [
+      "on LMDB",
+      () => NodeWithParts.layerKv({ directory: directory(), nodeName, beginSealed: false })
+    ]
   ] as const)(
     "encrypts the data of a node %s, and decrypts it after a restart only with the same KEK",
     ([, nodeOf]) =>

@@ -48,7 +48,7 @@ const write = Effect.gen(function* () {
   const found = yield* store.get(bytes)
   return Buffer.from(found.value).toString()
 })
-const node = Sealog.layerKv({ directory, nodeName: NodeName.make("n1") }).pipe(
+const node = Sealog.layerKv({ directory, nodeName: NodeName.make("n1"), beginSealed: false }).pipe(
   Layer.provide(KekProviderMemory.layer({ bytes: new Uint8Array(32).fill(1) }))
 )
 process.stdout.write(await Effect.runPromise(Effect.provide(write, node)) + "\\n")

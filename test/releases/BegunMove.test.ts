@@ -30,7 +30,11 @@ describe.each(ReleasedPrograms.toRun)("the earlier release %s", async (commit) =
           SharedLogMemory.layer({ database: new MemoryDatabase(), log: "orders" }),
           KekProviderFile.layer({ path: kekFile })
         )
-        const options = { directory: place.directory, nodeName: NodeName.make(place.nodeName) }
+        const options = {
+          directory: place.directory,
+          nodeName: NodeName.make(place.nodeName),
+          beginSealed: false
+        }
         const begunMove = Effect.map(
           runProcedure(NodeProcedures.encryptEverything()),
           ({ audit }) => audit.members[0]?.audit?.begunMove

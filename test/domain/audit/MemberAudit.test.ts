@@ -7,6 +7,7 @@ const clean = {
   entries: none,
   values: none,
   results: none,
+  sealsNames: true,
   remains: []
 } as unknown as MemberAudit.MemberAudit
 
@@ -21,6 +22,13 @@ it.each([
     { names: { ...none, unreadableCount: 1 }, sealsNames: true },
     [{ what: "unreadable", count: 1 }]
   ],
+  [{ sealsNames: false }, [{ what: "level" }]],
+  [{ sealsNames: undefined }, [{ what: "level" }]],
+  [
+    { names: { ...none, clearCount: 2 }, sealsNames: false },
+    [{ what: "names", count: 2 }, { what: "level" }]
+  ],
+  [{ nodeKey: { isSealed: false, isSealable: false } }, [{ what: "nodeKey", count: 1 }]],
   [{ logMayKeep: "notWrittenAnew" }, [{ what: "logFile", reason: "notWrittenAnew" }]],
   [{ stateMayKeep: "lastClearUnknown" }, [{ what: "stateFile", reason: "lastClearUnknown" }]],
   [

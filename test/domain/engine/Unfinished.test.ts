@@ -17,7 +17,8 @@ const of = ({ clearUntil = 0, files = {}, members = {}, sidecar = {} }) =>
     members: { ...Members.empty, level: Level.newest, ...members },
     sidecar: { ...initial, ...sidecar },
     clearUntil,
-    writtenAnew: () => files
+    writtenAnew: () => files,
+    mayHoldNames: () => files.hasNames === true
   } as unknown as Unfinished.Facts)
 
 describe("the list of administrative steps that a cluster has not finished", () => {
@@ -40,9 +41,24 @@ describe("the list of administrative steps that a cluster has not finished", () 
     ["is complete", { ...rewritten, files: { log: 9, state: 12 } }, []],
     ["was on from the start", { sidecar: sealed, members: { isSealedFromStart: true } }, []],
     [
-      "cannot rewrite old values at the current format level",
+      "has left names in a scrubbed file",
+      { ...rewritten, files: { log: 9, state: 12, hasNames: true } },
+      ["scrub"]
+    ],
+    [
+      "was on from the start, but not for names",
+      { sidecar: sealed, members: { isSealedFromStart: true }, files: { hasNames: true } },
+      ["scrub"]
+    ],
+    [
+      "is complete for a level without sealed names",
+      { ...rewritten, files: { log: 9, state: 12 }, members: { level: Level.sealedNames - 1 } },
+      ["scrub"]
+    ],
+    [
+      "has a level without a rewrite",
       { sidecar: sealed, members: { level: Level.rewrite - 1 } },
-      []
+      ["rewrite"]
     ]
   ])("names exactly the remaining steps if the cluster's encryption %s", (_, facts, steps) => {
     expect(of(facts).map(({ step }) => step)).toEqual(steps)

@@ -152,7 +152,7 @@ const story = Effect.fnUntraced(function* (database: Database, seed: number) {
     yield* Effect.all([write, LogMove.use(({ move }) => move), allArrive])
     yield* Effect.replicateEffect(writeAndCompact, 3)
     assert.isTrue(yield* database.hasPlaintext)
-    const encrypt = runProcedure(NodeProcedures.encryptEverything({ raiseLevel: true }))
+    const encrypt = runProcedure(NodeProcedures.encryptEverything())
     assert.isTrue((yield* encrypt).isClean)
     yield* Effect.all([allArrive, assertNoPlaintext, writeAndCompact, assertAcknowledged])
   }).pipe(Effect.provide(Layer.provide(MovableNode.layerKv(options), [database.layer, kek()])))

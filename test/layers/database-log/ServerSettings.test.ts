@@ -106,7 +106,7 @@ const runContract = Effect.fnUntraced(function* (sql: SqlClient, change = Effect
     yield* read(key)
   })
   const work = Effect.replicateEffect(writeAndRead, 40, { concurrency: 8 })
-  const encrypt = runProcedure(NodeProcedures.encryptEverything({ raiseLevel: true }))
+  const encrypt = runProcedure(NodeProcedures.encryptEverything())
   yield* Effect.gen(function* () {
     yield* Effect.all([work, change, work])
     expect(warnings(/cannot use/)).toEqual([])

@@ -112,7 +112,8 @@ const expectRefused = (
 const layers: Record<string, Layer.Layer<SealogClient.Services, unknown, Scope.Scope>> = {
   "an embedded node": Sealog.layerKvMemory({
     disk: new MemoryDisk(),
-    nodeName: NodeName.make("n1")
+    nodeName: NodeName.make("n1"),
+    beginSealed: false
   }).pipe(Layer.provide([kek(), Layer.succeed(References.MinimumLogLevel, "None")])),
   "the Effect client": Layer.unwrap(
     Effect.map(servedNode, ({ address }) => SealogClient.layer({ endpoints: [address] }))

@@ -42,7 +42,8 @@ const recording = () => {
 
 const node = Sealog.layerKvMemory({
   disk: new MemoryDisk(),
-  nodeName: NodeName.make("n1")
+  nodeName: NodeName.make("n1"),
+  beginSealed: false
 }).pipe(Layer.provide(kek()), Layer.provide(Layer.succeed(References.MinimumLogLevel, "None")))
 
 const [key, value] = [text("a secret key"), text("a secret value")]

@@ -93,7 +93,6 @@ const clientOf = Effect.fnUntraced(function* (endpointCount: 1 | 2) {
   const { address, node } = yield* servedNode
   const endpoints = endpointCount === 1 ? [address] : [address, (yield* serving(node)).address]
   const opened = yield* open(SealogClient.layer({ endpoints, deadline: hour }))
-  yield* Context.get(opened.context, ClusterAdmin).raiseLevel
   const purge = Stream.provideContext(ClientProcedures.purge({ graceMillis: hour }), opened.context)
   return { ...opened, purge, survivor: Effect.succeed(node) }
 })
@@ -241,7 +240,7 @@ it.live("closing a node ends a cutover and the calls that wait for it, at any st
     const calls = {
       cutover: Cutover.use(({ enableRaftEnvelope }) => enableRaftEnvelope),
       rotation: EncryptionAdmin.use(({ rotateDek }) => rotateDek({ purpose: "storage" })),
-      level: ClusterAdmin.use(({ raiseLevel }) => raiseLevel),
+      level: ClusterAdmin.use(() => raiseLevel),
       rewrite: EncryptionAdmin.use(({ rewrite }) => rewrite),
       put
     }

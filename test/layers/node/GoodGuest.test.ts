@@ -13,7 +13,6 @@ import { keptPorts } from "../../../scripts/processes/KeptPort.ts"
 import * as TemporaryDirectory from "../../../scripts/processes/TemporaryDirectory.ts"
 import type { SessionId } from "../../../src/domain/log/Request.ts"
 import {
-  ClusterAdmin,
   KekProviderFile,
   Kv,
   KvOperation,
@@ -138,7 +137,6 @@ const expectOwn = Effect.fnUntraced(function* <E, R>(
 const expectOwnResults = Effect.gen(function* () {
   const [store, watch] = [yield* KvStore, yield* Watch]
   const sessionId = "1".repeat(32) as SessionId
-  yield* (yield* ClusterAdmin).raiseLevel
   yield* Effect.all([watch.keep({}), store.openSession(sessionId)])
   for (const [at, size] of [10, 1_000, Buffer.poolSize].entries()) {
     const key = `${size}/a`

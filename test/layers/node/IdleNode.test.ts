@@ -21,7 +21,8 @@ import { RaftEngine } from "../../../src/services/engine/RaftEngine.ts"
 import { kek } from "../../support/MemoryNode.ts"
 
 const key = Buffer.from("key")
-const scansPerReading = 20
+/** After an entry, the node ticks for 30 s, and scans its leases 20 times. */
+const timersPerEntry = 30 + 20
 const hourMillis = 3_600_000
 
 /** Runs a test on a node, and counts the timers that the node sets. */
@@ -101,10 +102,10 @@ describe("an idle node", () => {
         expect(yield* store.get(key)).toBeDefined()
         yield* TestClock.adjust("1 second")
         expect(yield* store.get(key)).toBeUndefined()
-        // The node also records the lease's remaining time, and then scans until it next reads all leases.
+        // The node also writes the lease's remaining time to its log.
         const recordCount = (yield* NodeStatus.status).lastIndex - lastIndex
         expect(recordCount).toBeLessThan(40)
-        expect(timerCount() - recordCount * scansPerReading).toBeLessThan(1_000)
+        expect(timerCount() - recordCount * timersPerEntry).toBeLessThan(1_000)
       })
     )
   )

@@ -42,20 +42,25 @@ it.live.each([8 * mebibyte - 100, 9 * mebibyte])(
       const folder = yield* temporaryDirectory
       const [file, directory] = [join(folder, "backup"), join(folder, "restored")]
       const log = SharedLogMemory.layer({ database: new MemoryDatabase(), log: "large" })
-      const onShared = Effect.provide(Layer.provide(SharedNode.layer(), log))
-      const encrypt = runProcedure(NodeProcedures.encryptEverything({ raiseLevel: true }))
+      const onShared = Effect.provide(Layer.provide(SharedNode.layer({ beginSealed: false }), log))
+      const encrypt = runProcedure(NodeProcedures.encryptEverything())
       expect((yield* onShared(Effect.andThen(store(length), encrypt))).isClean).toBe(true)
       yield* onShared(runProcedure(NodeProcedures.saveSnapshot({ to: file })))
       yield* runProcedure(restoreSnapshot({ from: file, directory, nodeName }))
-      expect(yield* Effect.provide(lengthsFrom(key), Sealog.layer({ directory, nodeName }))).toBe(
-        `${length}`
-      )
+      expect(
+        yield* Effect.provide(
+          lengthsFrom(key),
+          Sealog.layer({ directory, nodeName, beginSealed: false })
+        )
+      ).toBe(`${length}`)
     }).pipe(Effect.provide(parts))
 )
 
 it.live("a range takes bounds that are longer than any key of LMDB", () =>
   Effect.gen(function* () {
-    const onNode = Effect.provide(Sealog.layer({ directory: yield* temporaryDirectory, nodeName }))
+    const onNode = Effect.provide(
+      Sealog.layer({ directory: yield* temporaryDirectory, nodeName, beginSealed: false })
+    )
     yield* onNode(store(5))
     const bounds = [Buffer.alloc(9_000, 0), Buffer.alloc(9_000, 1)]
     expect(yield* onNode(Effect.forEach(bounds, lengthsFrom))).toEqual(["5", ""])

@@ -34,7 +34,11 @@ const quiet = Layer.succeed(References.MinimumLogLevel, "None")
 const provided = (database: MemoryDatabase) =>
   Layer.mergeAll(SharedLogMemory.layer({ database, log }), kek(), quiet)
 
-const options = (directory: string) => ({ directory, nodeName: NodeName.make("n1") })
+const options = (directory: string) => ({
+  directory,
+  nodeName: NodeName.make("n1"),
+  beginSealed: false
+})
 const openMovable = (
   database: MemoryDatabase,
   directory: string,
@@ -42,7 +46,7 @@ const openMovable = (
 ) =>
   MovableNode.layerKv({ ...options(directory), settings }).pipe(Layer.provide(provided(database)))
 const openShared = (database: MemoryDatabase) =>
-  SharedNode.layerKv().pipe(Layer.provide(provided(database)))
+  SharedNode.layerKv({ beginSealed: false }).pipe(Layer.provide(provided(database)))
 
 /** Stops responding after a given number of writes. */
 class DyingDatabase extends MemoryDatabase {

@@ -32,7 +32,7 @@ import * as StoppedDirectory from "../../support/StoppedDirectory.ts"
 const nodeName = NodeName.make("n1")
 const provided = Layer.merge(kek(), Layer.succeed(References.MinimumLogLevel, "None"))
 const inMemory = (disk: MemoryDisk) =>
-  Layer.provide(Sealog.layerKvMemory({ disk, nodeName }), provided)
+  Layer.provide(Sealog.layerKvMemory({ disk, nodeName, beginSealed: false }), provided)
 
 const encrypt = Effect.andThen(enableStorage, cutOver)
 
@@ -64,7 +64,7 @@ const damagedDirectory = Effect.gen(function* () {
   const folder = mkdtempSync(join(tmpdir(), "sealog-halted-"))
   onTestFinished(() => rmSync(folder, { recursive: true }))
   const directory = join(folder, "node")
-  const node = Layer.provide(Sealog.layerKv({ directory, nodeName }), provided)
+  const node = Layer.provide(Sealog.layerKv({ directory, nodeName, beginSealed: false }), provided)
   const { state } = StoppedDirectory.environments(directory)
   yield* Effect.provide(encrypt, node)
   yield* StoppedDirectory.replace(join(folder, "state"), state)

@@ -75,8 +75,14 @@ const life = Effect.gen(function* () {
 
 describe("a node whose parts (internal services) the program provides", () => {
   it.live.each([
-    ["in memory", () => NodeWithParts.layerKvMemory({ disk: new MemoryDisk(), nodeName })],
-    ["on LMDB", () => NodeWithParts.layerKv({ directory: newDirectory(), nodeName })]
+    [
+      "in memory",
+      () => NodeWithParts.layerKvMemory({ disk: new MemoryDisk(), nodeName, beginSealed: false })
+    ],
+    [
+      "on LMDB",
+      () => NodeWithParts.layerKv({ directory: newDirectory(), nodeName, beginSealed: false })
+    ]
   ] as const)(
     "uses the provided keystore, barrier, sidecar and wrap flag when it runs %s",
     ([, nodeOf]) =>
@@ -89,7 +95,11 @@ describe("a node whose parts (internal services) the program provides", () => {
   )
 
   it("does not compile if a part is missing", () => {
-    const node = NodeWithParts.layerKvMemory({ disk: new MemoryDisk(), nodeName })
+    const node = NodeWithParts.layerKvMemory({
+      disk: new MemoryDisk(),
+      nodeName,
+      beginSealed: false
+    })
     const some = Layer.succeed(WrapFlag, { isSet: () => false, set: () => {} })
     // @ts-expect-error it needs a keystore, a barrier and a sidecar too
     const needy: Layer.Layer<KvStore, unknown> = Layer.provide(node, some)

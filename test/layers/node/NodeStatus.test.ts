@@ -38,7 +38,9 @@ const status = Effect.map(NodeStatus, (node) => node.read())
 
 const provided = Layer.merge(kek(), Layer.succeed(References.MinimumLogLevel, "None"))
 const nodeOn = (disk: MemoryDisk) =>
-  Sealog.layerKvMemory({ disk, nodeName: NodeName.make("n1") }).pipe(Layer.provide(provided))
+  Sealog.layerKvMemory({ disk, nodeName: NodeName.make("n1"), beginSealed: false }).pipe(
+    Layer.provide(provided)
+  )
 
 describe("the status of a node", () => {
   it.effect("shows a full disk exactly while the smallest put fails", () => {
@@ -101,7 +103,9 @@ describe("the status of a node", () => {
       const directory = mkdtempSync(join(tmpdir(), "sealog-status-"))
       onTestFinished(() => rmSync(directory, { recursive: true }))
       const node = () =>
-        Sealog.layerKv({ directory, nodeName: NodeName.make("n1") }).pipe(Layer.provide(provided))
+        Sealog.layerKv({ directory, nodeName: NodeName.make("n1"), beginSealed: false }).pipe(
+          Layer.provide(provided)
+        )
       yield* Effect.provide(cutOver, node())
       // Imitate a power loss before the first write of the state, so that the log is replayed.
       rmSync(join(directory, "state"), { recursive: true })

@@ -26,7 +26,7 @@ const quiet = Layer.succeed(References.MinimumLogLevel, "None")
 
 /** Opens a node that connects to whichever server is at `port()` at the time. */
 const openAt = (port: () => number, log: string) =>
-  SharedNode.layerKv().pipe(
+  SharedNode.layerKv({ beginSealed: false }).pipe(
     Layer.provide([SharedLogSql.layer({ log }), kek(), quiet]),
     Layer.provide(
       PgClient.layer({
@@ -65,7 +65,7 @@ if (Postgres.missing === undefined) {
     () =>
       Effect.gen(function* () {
         const sql = yield* SqlClient
-        const encrypt = runProcedure(NodeProcedures.encryptEverything({ raiseLevel: true }))
+        const encrypt = runProcedure(NodeProcedures.encryptEverything())
         assert.isTrue((yield* Effect.andThen(put("a", "1"), encrypt)).isClean)
         yield* sql`INSERT INTO sealog_piece VALUES ('pieces', 'unfinished', 0, 'plaintext')`
         assert.isTrue((yield* encrypt).isClean)

@@ -52,7 +52,7 @@ const write = Kv.put(name, value)
 const read = Kv.getText(name)
 const move = LogMove.use((service) => service.move)
 const cutOverOnly = Effect.andThen(enableStorage, cutOver)
-const encrypt = runProcedure(NodeProcedures.encryptEverything({ raiseLevel: true }))
+const encrypt = runProcedure(NodeProcedures.encryptEverything())
 const needsNoScrub = { isClean: true, scrub: { members: [{ wasClean: true }] } }
 const audit = OwnNode.use(({ connect }) =>
   Effect.scoped(Effect.flatMap(connect, (rpc) => rpc.ClusterAudit()))
@@ -416,7 +416,7 @@ describe("on a log in a database, the procedure", () => {
       yield* Effect.gen(function* () {
         yield* write
         const { last } = database.read(log).head
-        const refusal = yield* Effect.flip(runProcedure(NodeProcedures.purge({ raiseLevel: true })))
+        const refusal = yield* Effect.flip(runProcedure(NodeProcedures.purge()))
         expect(refusal).toMatchObject({ _tag: "PurgeRefused", reason: "database" })
         expect(database.read(log).head.last).toEqual(last)
       }).pipe(database.open(required))
@@ -468,7 +468,7 @@ scenario(
   function* (database) {
     const takeOver = database.open(plain)(write)
     yield* Effect.gen(function* () {
-      const events = NodeProcedures.encryptEverything({ raiseLevel: true })
+      const events = NodeProcedures.encryptEverything()
       const during = Stream.runForEach(events, (event) =>
         event._tag === "Step" && event.step === "cutover" ? takeOver : Effect.void
       )

@@ -25,7 +25,7 @@ const log = "orders"
 const secret = "tested positive"
 const write = Kv.put("patients/jane-doe", secret)
 const move = LogMove.use((service) => service.move)
-const encrypt = runProcedure(NodeProcedures.encryptEverything({ raiseLevel: true }))
+const encrypt = runProcedure(NodeProcedures.encryptEverything())
 const audit = OwnNode.use(({ connect }) =>
   Effect.scoped(Effect.flatMap(connect, (rpc) => rpc.ClusterAudit()))
 )

@@ -66,16 +66,17 @@ describe("the `compact` procedure", () => {
       Effect.gen(function* () {
         yield* ready
         const { readiness, run } = yield* Scrub
-        for (const nextPhase of [
-          Effect.orDie(Effect.asVoid(enableStorage)),
-          Effect.orDie(Effect.asVoid(cutOver))
-        ]) {
+        // A copy in phase 1 seals the names.
+        for (const [stays, nextPhase] of [
+          [["values", "names"], Effect.orDie(Effect.asVoid(enableStorage))],
+          [["values"], Effect.orDie(Effect.asVoid(cutOver))]
+        ] as const) {
           yield* put("a", "plaintext")
           const through = (yield* NodeStatus.status).appliedIndex
           expect(yield* run({ again: false, through })).toMatchObject({
             wasClean: false,
             logIndex: through + 1,
-            stays: ["values", "names"]
+            stays
           })
           expect(yield* run({ again: false, through })).toMatchObject({ wasClean: true })
           expect(readiness().isClean).toBe(false)
@@ -172,13 +173,13 @@ describe("the removal of a KEK", () => {
       const disks = names.map((name) => cluster.disk(name))
       const members = yield* Effect.forEach(
         names,
-        (name) => Layer.build(Member.layerKvMemory({ cluster, nodeName: NodeName.make(name) })),
+        (name) =>
+          Layer.build(
+            Member.layerKvMemory({ cluster, nodeName: NodeName.make(name), beginSealed: false })
+          ),
         { concurrency: "unbounded" }
       )
-      yield* Effect.provide(
-        runProcedure(NodeProcedures.encryptEverything({ raiseLevel: true })),
-        members[0]!
-      )
+      yield* Effect.provide(runProcedure(NodeProcedures.encryptEverything()), members[0]!)
       const full = members.findIndex(
         (member) => Context.get(member, NodeStatus).read().role !== "Leader"
       )

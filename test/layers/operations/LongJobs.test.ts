@@ -175,7 +175,7 @@ const jobs: Record<string, Job> = {
     isPlaintext: true,
     run: Effect.fnUntraced(function* (scene) {
       yield* stepAtStridesAndCopies(scene)
-      const job = NodeProcedures.encryptEverything({ raiseLevel: true })
+      const job = NodeProcedures.encryptEverything()
       expect(yield* runProcedure(job)).toMatchObject({ isClean: true })
     })
   },
@@ -209,7 +209,7 @@ const jobs: Record<string, Job> = {
     run: (scene) =>
       Effect.andThen(
         stepAtStridesAndCopies(scene),
-        runProcedure(NodeProcedures.purge({ graceMillis: 0, raiseLevel: true }))
+        runProcedure(NodeProcedures.purge({ graceMillis: 0 }))
       )
   },
   "`check`": { memberCount: 2, run: check },

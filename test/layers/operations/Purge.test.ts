@@ -24,6 +24,7 @@ import {
   Watch
 } from "../../../src/index.ts"
 import * as Purge from "../../../src/layers/operations/Purge.ts"
+import { LevelLimit } from "../../../src/services/administration/LevelLimit.ts"
 import { SharedLead } from "../../../src/services/database-log/SharedLead.ts"
 import { sessionId } from "../../support/DeletedSecrets.ts"
 import { inTime } from "../../support/FrontedCluster.ts"
@@ -38,7 +39,7 @@ const inMemory = () =>
     Layer.provide(KekProviderNone.layer),
     Layer.provideMerge(silence)
   )
-const purge = runProcedure(NodeProcedures.purge({ graceMillis: 0, raiseLevel: true }))
+const purge = runProcedure(NodeProcedures.purge({ graceMillis: 0 }))
 const resume = runProcedure(NodeProcedures.purge({ resume: true }))
 
 for (const beginSealed of [false, true]) {
@@ -99,7 +100,7 @@ it.effect(
         store.put(Buffer.of(1), Buffer.of(sequence), { session: { sessionId, sequence } })
       yield* store.openSession(sessionId)
       const first = yield* put(1)
-      yield* NodeProcedures.purge({ graceMillis: 5_000, raiseLevel: true }).pipe(
+      yield* NodeProcedures.purge({ graceMillis: 5_000 }).pipe(
         Stream.takeUntil((event) => event._tag === "PurgeProgress" && event.leftCount <= 3),
         Stream.runDrain
       )
@@ -135,42 +136,39 @@ it.effect("a purge sends an idle watcher a revision to resume from, and the watc
   }).pipe(Effect.scoped, Effect.provide(inMemory()), inTime)
 )
 
-it.effect(
-  "a purge is refused if the format level is too low or the log is in a database, and leaves the level unchanged",
-  () =>
-    Effect.gen(function* () {
-      const cases = [
-        ["level", inMemory(), runProcedure(NodeProcedures.purge({ graceMillis: 0 }))],
-        [
-          "database",
-          Layer.provide(inMemory(), Layer.mock(SharedLead, { snapshotBytes: () => 0 })),
-          purge
-        ]
-      ] as const
-      for (const [reason, node, attempt] of cases) {
-        const refusal = Effect.all([Effect.flip(attempt), NodeStatus.status])
-        expect(yield* Effect.provide(refusal, node)).toMatchObject([
-          { _tag: "PurgeRefused", reason },
-          { level: Level.first }
-        ])
-      }
-    }).pipe(inTime)
+it.effect("a purge is refused if the format level is too low or the log is in a database", () =>
+  Effect.gen(function* () {
+    const cases = [
+      ["level", inMemory(), Level.purge - 1],
+      [
+        "database",
+        Layer.provide(inMemory(), Layer.mock(SharedLead, { snapshotBytes: () => 0 })),
+        Level.newest
+      ]
+    ] as const
+    for (const [reason, node, level] of cases) {
+      const refusal = Effect.provide(Effect.flip(purge), node)
+      expect(yield* Effect.provideService(refusal, LevelLimit, level)).toMatchObject({
+        _tag: "PurgeRefused",
+        reason
+      })
+    }
+  }).pipe(inTime)
 )
 
 it.effect("a purge refuses bad options before it changes anything", () =>
   Effect.gen(function* () {
+    const { lastIndex } = yield* NodeStatus.status
     for (const options of [
       { graceMillis: -1 },
       { graceMillis: 0.5 },
       { resume: "no" },
       { dryRun: true }
     ]) {
-      const exit = yield* Effect.exit(
-        runProcedure(NodeProcedures.purge({ ...options, raiseLevel: true } as never))
-      )
+      const exit = yield* Effect.exit(runProcedure(NodeProcedures.purge(options as never)))
       expect(String(exit)).toContain(Object.keys(options)[0])
     }
-    expect((yield* NodeStatus.status).level).toBe(Level.first)
+    expect(yield* NodeStatus.status).toMatchObject({ lastIndex })
   }).pipe(Effect.provide(inMemory()), inTime)
 )
 

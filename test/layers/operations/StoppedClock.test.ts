@@ -26,9 +26,8 @@ import { temporaryDirectory } from "../../support/ProcessSealog.ts"
 
 const nodeName = NodeName.make("n1")
 const keyOf = (value: number) => new KeyEncryptionKey(Buffer.alloc(32, value))
-const raiseLevel = true
-const encrypt = runProcedure(NodeProcedures.encryptEverything({ raiseLevel }))
-const purge = runProcedure(NodeProcedures.purge({ graceMillis: 0, raiseLevel }))
+const encrypt = runProcedure(NodeProcedures.encryptEverything())
+const purge = runProcedure(NodeProcedures.purge({ graceMillis: 0 }))
 const rotate = (purpose: "raft" | "storage") => runProcedure(NodeProcedures.rotateDek({ purpose }))
 
 /** A rewrite of these keys takes several steps. */
@@ -40,10 +39,11 @@ const fill = runProcedure(importKeys({ from: Stream.make(Buffer.concat(lines)), 
 type Services = Effect.Services<typeof encrypt | typeof fill> | EncryptionAdmin
 
 const nodes: Record<string, () => Layer.Layer<Services, unknown, KekProvider>> = {
-  "a node": () => Sealog.layerKvMemory({ disk: new MemoryDisk(), nodeName }),
+  "a node": () => Sealog.layerKvMemory({ disk: new MemoryDisk(), nodeName, beginSealed: false }),
   "an encrypted node": () =>
     Sealog.layerKvMemory({ disk: new MemoryDisk(), nodeName, beginSealed: true }),
-  "a sole member": () => Member.layerKvMemory({ cluster: new MemoryCluster(["n1"]), nodeName })
+  "a sole member": () =>
+    Member.layerKvMemory({ cluster: new MemoryCluster(["n1"]), nodeName, beginSealed: false })
 }
 
 describe.each(Object.entries(nodes))(
@@ -106,7 +106,7 @@ describe.each(Object.entries(nodes))(
     test("finishes a purge only once the test advances the clock by the whole grace period", function* () {
       const grace = yield* Latch.make()
       const purging = yield* runProcedure(
-        NodeProcedures.purge({ graceMillis: 2_345, raiseLevel }),
+        NodeProcedures.purge({ graceMillis: 2_345 }),
         ({ _tag }) => (_tag === "PurgeProgress" ? Effect.asVoid(grace.open) : Effect.void)
       ).pipe(Effect.forkChild)
       yield* grace.await

@@ -6,7 +6,6 @@ import * as Logger from "effect/Logger"
 import * as References from "effect/References"
 import * as Schema from "effect/Schema"
 import {
-  ClusterAdmin,
   Kv,
   KvCompare,
   KvStore,
@@ -148,7 +147,6 @@ describe("`modify` and `upsert` of KvValues", () => {
     "warn once if they remove a key's expiry and the caller has set neither `keepExpiry` nor `ttl`",
     () =>
       Effect.gen(function* () {
-        yield* (yield* ClusterAdmin).raiseLevel
         const [view, lines] = [yield* counters, new LogLines()]
         const warningsAfter = (update: Effect.Effect<unknown, unknown>) =>
           view.put("secret", 0, { ttl: "90d" }).pipe(

@@ -16,6 +16,7 @@ const clean = {
   entries: { ...none, sealed: [{ keyId: 7 as KeyId, count: 3 }] },
   values: none,
   results: none,
+  sealsNames: true,
   remains: []
 } as unknown as MemberAudit
 
@@ -39,34 +40,41 @@ describe("the report of `sealog encryption audit`", () => {
     expect(lines).toContain("plaintext log entries | 0 | 0")
     expect(lines).toContain("free pages of the log file | clean | clean")
     expect(lines).toContain("log entries under key 7 | 3 | 3")
-    expect(lines).toContain("no plaintext is left on any member, apart from the names of keys")
-    expect(told(cluster)).toMatch(/never encrypted: key names.*\nnot covered by the audit: backups/)
+    expect(lines).toContain("no plaintext is left on any member")
+    expect(told(cluster)).toMatch(
+      /never encrypted: the number of keys.*\nnot covered by the audit: backups/
+    )
   })
 
-  it("counts plaintext key names as a problem only if the cluster's level supports encrypting them", () => {
+  it("counts plaintext key names as a problem at every level", () => {
     const names = { ...none, clearCount: 5 }
-    expect(isClean(clusterOf(member("n1", { names, sealsNames: false })))).toBe(true)
+    expect(isClean(clusterOf(member("n1", { names, sealsNames: false })))).toBe(false)
     const raised = clusterOf(member("n1", { names, sealsNames: true }))
     expect(isClean(raised)).toBe(false)
     expect(told(raised)).toContain(
-      "n1: the names of keys are still plaintext; run `encryption scrub`"
+      "n1: the names of keys are still plaintext; run `encryption enable`"
     )
     const sealed = member("n1", { names: none, sealsNames: true })
     expect(linesOf(clusterOf(sealed)).at(-1)).toBe("no plaintext is left on any member")
     const lagging = clusterOf(sealed, member("n2", { names, sealsNames: false }))
     expect(isClean(lagging)).toBe(false)
-    expect(isClean(clusterOf(sealed, member("n2"))), "n2 reports no level").toBe(false)
-    expect(told(lagging)).toContain("n2: has not applied `upgrade finish` yet")
+    expect(
+      isClean(clusterOf(sealed, member("n2", { sealsNames: undefined }))),
+      "n2 reports no level"
+    ).toBe(false)
+    expect(told(lagging)).toContain(
+      "n2: the member has not reached a level that encrypts the names"
+    )
   })
 
-  it("mentions a plaintext NODE-KEY file, but counts it as a problem only if the cluster's level supports encrypting it", () => {
+  it("counts a plaintext NODE-KEY file as a problem at every level", () => {
     const withKey = (nodeKey: NonNullable<MemberAudit["nodeKey"]>) =>
       clusterOf(member("n1", { nodeKey }))
     const early = withKey({ isSealed: false, isSealable: false })
     const late = withKey({ isSealed: false, isSealable: true })
     const sealed = withKey({ isSealed: true, isSealable: true })
-    expect([early, late, sealed].map(isClean)).toEqual([true, false, true])
-    expect(linesOf(early).at(-1)).toContain("NODE-KEY")
+    expect([early, late, sealed].map(isClean)).toEqual([false, false, true])
+    expect(told(early)).toContain("n1: the private key in NODE-KEY is plaintext, because")
     expect(told(late)).toContain("n1: the private key in NODE-KEY is still plaintext")
     expect(told(sealed)).not.toContain("NODE-KEY")
     const unreadable = withKey({ isSealed: false, isSealable: true, isUnreadable: true })
@@ -153,10 +161,7 @@ describe("the report of `sealog encryption audit`", () => {
 
   it("lists what stays plaintext by design, and the database's copies if there is a database", () => {
     const notes = (found: Partial<MemberAudit>) => notesOf(clusterOf(member("n1", found)))
-    const withKey = (isSealed: boolean) => notes({ nodeKey: { isSealed, isSealable: false } })
-    expect(notes({ sealsNames: true }).clearByDesign).not.toContain("key names")
-    expect(withKey(false).clearByDesign).toContain("NODE-KEY")
-    expect(withKey(true).clearByDesign).not.toContain("NODE-KEY")
+    expect(notes({ sealsNames: false }).clearByDesign).not.toMatch(/key names|NODE-KEY/)
     const database = { snapshot: "sealed", leftoverPieceCount: 0 } as const
     for (const found of [{ database }, { begunMove: "abandoned" }] as const) {
       expect(notes(found).outOfReach).toContain("write-ahead log")

@@ -21,7 +21,7 @@ describe("the final message of an encryption command", () => {
     expect(linesOf([], [])).toEqual([])
     expect(linesOf(["values", "names"], ["names", "nodeKey"], undefined)).toEqual([
       expect.stringMatching(/^n1: values .* `sealog encryption rewrite`/),
-      expect.stringMatching(/^n1, n2: the names .* `sealog upgrade finish`/),
+      expect.stringMatching(/^n1, n2: the names .* `sealog encryption enable`/),
       expect.stringMatching(/^n2: the private key/),
       expect.stringMatching(/^n3: an earlier release/)
     ])
