@@ -51,10 +51,15 @@ export const make = Effect.gen(function* () {
   const sealing = Option.getOrUndefined(yield* Effect.serviceOption(NodeIdentity))?.sealing
   const isSealing = () =>
     applied.members.level >= Level.sealedNodeKeys && sidecar.state().storageEnvelopeIndex !== 0
+  const { appliedBeyond } = yield* RaftEngine
   const runEachTick = (work: Effect.Effect<void>) =>
-    Effect.suspend(() => (isSealing() ? work : Effect.void)).pipe(
-      Effect.andThen(Effect.sleep(tickMillis)),
-      (step) => Periodic.forever("node key change", step)
+    Periodic.forever(
+      "node key change",
+      Effect.suspend(() =>
+        isSealing()
+          ? Effect.andThen(work, Effect.sleep(tickMillis))
+          : appliedBeyond(applied.position.index, "membersOrSidecar")
+      )
     )
 
   if (sealing !== undefined) yield* runEachTick(yield* makeSeal(sealing))

@@ -218,7 +218,7 @@ const openMember = <A, E, R>(options: Options, assembly: Assembly<A, E, R>) =>
       const isShared = addresses.join !== undefined || (addresses.bootstrap?.length ?? 0) > 1
       const start = Serving.start(
         { ...options, ...addresses, listen },
-        StartEncryption.run({ isShared })
+        StartEncryption.run({ beginSealed: options.beginSealed, isShared })
       )
       const serving = Layer.effectDiscard(
         Effect.flatMap(start, ({ reachedAt }) => Deferred.succeed(clientEndpoint, reachedAt))

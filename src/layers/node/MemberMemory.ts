@@ -46,7 +46,7 @@ export const layer = <Machine, Store>(
     door,
     Node.replayed
   )
-  return StartEncryption.layer({ isShared: false }).pipe(
+  return StartEncryption.layer({ beginSealed: options.beginSealed }).pipe(
     Layer.provideMerge(Layer.merge(kind.program, OwnNode.layer)),
     Layer.provideMerge(serving),
     Layer.provideMerge(kind.frontOver(connection)),

@@ -53,9 +53,8 @@ const inDirectory = ({ sealing, ...options }: Options) =>
       Layer.provideMerge(Node.stores({ ...options, over })),
       Layer.provideMerge(Layer.mergeAll(CsprngNode.layer, NodeOptions.layer(options)))
     )
-    // With `sealing` alone, the node opens a plaintext directory, and only refuses to move it.
-    const isShared = sealing !== undefined && options.beginSealed !== true
-    return StartEncryption.layer({ isShared }).pipe(
+    const start = { beginSealed: options.beginSealed, opensPlaintext: sealing !== undefined }
+    return StartEncryption.layer(start).pipe(
       Layer.provideMerge(Layer.merge(LogMoveLive.layer({ groupId, movable }), ownNode)),
       Layer.provide(SoleNodeKey.layer),
       Layer.provideMerge(Slots.layer),

@@ -114,7 +114,7 @@ export const alone = Layer.mergeAll(TransportNone.layer, AdmissionAlone.layer())
 
 /** A node without peers, on its own log. */
 const single = <Machine, Store>(kind: MachineKind.MachineKind<Machine, Store>, options: Options) =>
-  StartEncryption.layer({ isShared: false }).pipe(
+  StartEncryption.layer({ beginSealed: options.beginSealed }).pipe(
     Layer.provideMerge(ownNode),
     Layer.tap(() => NodeOptions.warnOfMemberOptions(options)),
     Layer.provide(Layer.merge(kind.missingStore, SoleNodeKey.layer)),

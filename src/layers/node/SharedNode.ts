@@ -82,7 +82,7 @@ const settingsOf = ({ settings = {} }: Options): NodeSettingsInput =>
 
 const nodeOf = <Machine, Store>(kind: MachineKind.MachineKind<Machine, Store>, options: Options) =>
   DatabaseNode.open({ ...options, settings: settingsOf(options) }, (nodeName) =>
-    StartEncryption.layer({ isShared: true }).pipe(
+    StartEncryption.layer({ beginSealed: options.beginSealed, isShared: true }).pipe(
       Layer.provideMerge(Layer.provide(ownNode, kind.missingStore)),
       Layer.provideMerge(DatabaseNode.afterReplay(options)),
       Layer.provideMerge(

@@ -13,10 +13,10 @@ import type * as Scope from "effect/Scope"
 import * as Unfinished from "../../domain/engine/Unfinished.ts"
 import { SettingRefused } from "../../domain/SettingRefused.ts"
 import { LogThrottle } from "../../domain/telemetry/LogThrottle.ts"
-import { BeginsSealed } from "../../services/admission/BeginsSealed.ts"
 import { Keystore } from "../../services/encryption/Keystore.ts"
 import { AppliedState } from "../../services/engine/AppliedState.ts"
 import { RaftEngine } from "../../services/engine/RaftEngine.ts"
+import { Integrity } from "../../services/integrity/Integrity.ts"
 import { NodeStatus } from "../../services/node/NodeStatus.ts"
 import * as EncryptEverything from "../procedures/EncryptEverything.ts"
 import * as EncryptionAudit from "../procedures/EncryptionAudit.ts"
@@ -26,8 +26,12 @@ import * as MonotonicClock from "../runtime/MonotonicClock.ts"
 import { OwnNode } from "./OwnNode.ts"
 
 export interface Options {
+  /** The program's choice. */
+  readonly beginSealed?: boolean | undefined
+  /** True if a plaintext store opens without that choice, as under `sealing`. */
+  readonly opensPlaintext?: boolean
   /** True if the node's options show that other members or processes may use its store. */
-  readonly isShared: boolean
+  readonly isShared?: boolean
 }
 
 /** The option with which the program chooses plaintext, as messages name it. */
@@ -36,14 +40,15 @@ export const PlaintextOption: Context.Reference<{ name: string; value: boolean }
     defaultValue: (): { name: string; value: boolean } => ({ name: "beginSealed", value: false })
   })
 
-type Needs = AppliedState | Keystore | NodeStatus | OwnNode | RaftEngine
+type Needs = AppliedState | Integrity | Keystore | NodeStatus | OwnNode | RaftEngine
 
 /** Run it before the node serves anything. It fails only while the log is still plaintext. */
 export const run = Effect.fnUntraced(function* ({
-  isShared
+  beginSealed,
+  isShared = false,
+  opensPlaintext = false
 }: Options): Effect.fn.Return<void, SettingRefused, Needs | Scope.Scope> {
-  const choice = yield* BeginsSealed
-  if (choice === false || !(yield* Keystore).hasKek) return
+  if (beginSealed === false || !(yield* Keystore).hasKek) return
   const applied = yield* AppliedState
   const engine = yield* RaftEngine
   const { read } = yield* NodeStatus
@@ -59,7 +64,8 @@ export const run = Effect.fnUntraced(function* ({
   const { byId } = applied.members
   if (isShared || byId.size !== 1 || !byId.has(memberId)) return yield* warnOfPlaintext
   // Such a store has never needed its KEK, so nothing shows that the program keeps it.
-  if (choice !== true && phase === 0) {
+  if (beginSealed !== true && phase === 0) {
+    if (opensPlaintext) return yield* warnOfPlaintext
     return yield* new SettingRefused({
       setting: "beginSealed",
       reason: "needed",
@@ -67,18 +73,32 @@ export const run = Effect.fnUntraced(function* ({
         "true or false, because the store is plaintext and the node has a KEK. Pass true to encrypt the store, which then opens only with this KEK. Pass false to keep the plaintext"
     })
   }
-  yield* Effect.catch(encrypt, ({ message }) => refuseIfPlaintext(message))
+  yield* Effect.catch(Effect.andThen(requireSound, encrypt), ({ message }) =>
+    refuseIfPlaintext(message)
+  )
 })
 
 export const layer = (options: Options): Layer.Layer<never, SettingRefused, Needs> =>
   Layer.effectDiscard(run(options))
+
+/** A rewrite of a damaged row can halt the node for good, and a single node has no other copy. */
+const requireSound = Effect.gen(function* () {
+  const { damage } = yield* NodeStatus.status
+  if (damage === undefined && (yield* (yield* Integrity).own.CheckScan()).findingCount === 0) return
+  return yield* Effect.fail({
+    message:
+      "its state is damaged; restore a backup, or save the rest with `sealog recover --skip-damaged`"
+  })
+})
 
 const encrypt = Effect.gen(function* () {
   const nowMillis = yield* MonotonicClock.now
   const throttle = new LogThrottle()
   const { steps } = EncryptEverything
   const log = (text: string) => Effect.logInfo(`encrypting the store before it serves: ${text}`)
-  const procedure = OwnProcedure.on(yield* OwnNode, EncryptEverything.makeForProgram)
+  const procedure = OwnProcedure.on(yield* OwnNode, (client) =>
+    EncryptEverything.makeForProgram(client, "start")
+  )
   const { audit, isClean } = yield* Procedure.run(procedure, (event) => {
     if (event._tag === "Step") {
       return log(`step ${steps.indexOf(event.step) + 1} of ${steps.length}, ${event.step}`)
@@ -96,7 +116,10 @@ const encrypt = Effect.gen(function* () {
 
 /** A node that encrypts its log writes no more plaintext, so it may serve. Its status names what is left. */
 const refuseIfPlaintext = Effect.fnUntraced(function* (cause: string) {
-  if ((yield* NodeStatus.status).phase === 2) {
+  const { halted, phase } = yield* NodeStatus.status
+  // The node has logged its halt, and serves nothing.
+  if (halted !== undefined) return
+  if (phase === 2) {
     return yield* Effect.logWarning(
       `the store encrypts new writes, but older plaintext is left until a later start can remove it: ${cause}`
     )

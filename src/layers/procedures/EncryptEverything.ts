@@ -119,10 +119,13 @@ const isChange = (event: Event | Procedure.Done<Result>): event is Procedure.Ste
  * The procedure of a program, which may run it at every start. If only the scrub and the audit are left, a
  * member that is down ends the scrub instead of failing it. The audit then names that member.
  */
-export const makeForProgram = (client: Client): Procedure.Procedure<Result, Event, Failure> =>
+export const makeForProgram = (
+  client: Client,
+  caller: "program" | "start" = "program"
+): Procedure.Procedure<Result, Event, Failure> =>
   Procedure.make(
     Effect.fnUntraced(function* (report: Procedure.Report<Event>) {
-      const run = EncryptionChecks.begin("program", client)
+      const run = EncryptionChecks.begin(caller, client)
       yield* untilLevel(client, Level.sealedNames)
       const check = (name: EncryptionChecks.Name) => Effect.flatMap(run.check(name), log)
       // Both wait for a member that is down, so they wait together.

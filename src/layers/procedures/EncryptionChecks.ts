@@ -12,9 +12,10 @@ import * as RoomCheck from "./RoomCheck.ts"
 
 /**
  * `operator` is `sealog encryption enable`, and the page's button for the whole job. `program` is
- * `encryptEverything`. The other two run a single step, as a command or as a button of the page.
+ * `encryptEverything`, and `start` is a node that encrypts itself before it serves. The other two run a
+ * single step, as a command or as a button of the page.
  */
-export type Caller = "operator" | "program" | "commandStep" | "pageStep"
+export type Caller = "operator" | "program" | "start" | "commandStep" | "pageStep"
 
 type Warnings = ReadonlyArray<string>
 
@@ -33,12 +34,14 @@ const table = {
   restart: {
     operator: refuseUnsafeRestart,
     program: warnOfUnsafeRestart,
+    start: warnOfUnsafeRestart,
     commandStep: warnOfUnsafeRestart,
     pageStep: refuseUnsafeRestart
   },
   room: {
     operator: (state) => Effect.flatMap(measure(state), RoomCheck.judgeForOperator),
     program: (state) => Effect.flatMap(measure(state), RoomCheck.judgeForProgram),
+    start: (state) => Effect.flatMap(measure(state), RoomCheck.judgeForStart),
     commandStep: warnOfQuota,
     pageStep: warnOfQuota
   }

@@ -77,8 +77,10 @@ type Quota = NonNullable<MemberRoom["quota"]>
 export const peakBytesOf = (quota: Quota): number => quota.dataBytesPeak ?? quota.dataBytesMax
 
 /** Release 1.3.0 reports no likely size. The middle of its bounds would refuse stores that fit. */
-const isLikelyOver = ({ isCutOver }: Room, quota: Quota): boolean =>
-  !isCutOver && (quota.dataBytesLikely ?? quota.dataBytesMin) >= quota.bytesMax
+const endsOver = (quota: Quota): boolean =>
+  (quota.dataBytesLikely ?? quota.dataBytesMin) >= quota.bytesMax
+
+const isLikelyOver = ({ isCutOver }: Room, quota: Quota): boolean => !isCutOver && endsOver(quota)
 
 /** A rewrite goes on without its caller, so a later refusal would only keep the plaintext from the scrub. */
 const mayGoOver = (room: Room, quota: Quota): boolean =>
@@ -142,6 +144,15 @@ export const judgeForProgram = Effect.fnUntraced(function* (room: Room) {
   const unmeasured = room.unmeasured.filter(({ reason }) => reason !== "scrubbing")
   return warningsOf({ ...room, unmeasured })
 })
+
+/** A node that is refused after its cutover still starts, so its puts need not be risked for the rewrite. */
+export const judgeForStart = (
+  room: Room
+): Effect.Effect<ReadonlyArray<string>, ScrubSpaceLow | SpaceLow> =>
+  Effect.as(
+    requireEnough(room, ({ hasRewriteBegun }, quota) => !hasRewriteBegun && endsOver(quota)),
+    warningsOf(room)
+  )
 
 /** Compares the members' present sizes with their quotas. A member that does not answer is left out. */
 export const overQuotaOf = Effect.fnUntraced(function* (client: Client, { quotas }: Room) {

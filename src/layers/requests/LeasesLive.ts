@@ -27,6 +27,7 @@ import { Boot } from "../../services/admission/Boot.ts"
 import { AppliedState } from "../../services/engine/AppliedState.ts"
 import { RaftEngine } from "../../services/engine/RaftEngine.ts"
 import { DamageMark } from "../../services/integrity/DamageMark.ts"
+import { Started } from "../../services/node/Started.ts"
 import { Coordinator } from "../../services/requests/Coordinator.ts"
 import { Leases } from "../../services/requests/Leases.ts"
 import { RequestCaller } from "../../services/rpc/RequestCaller.ts"
@@ -249,6 +250,8 @@ const keepScanning = Effect.fnUntraced(function* (
   const engine = yield* RaftEngine
   const nowMillis = yield* MonotonicClock.now
   const applied = yield* AppliedState
+  // The countdowns begin with the first scan.
+  yield* yield* Started
   // Do not scan until the cluster's level supports leases. Until then, a scan finds nothing. Such scans would
   // waste CPU in a process that runs many nodes, such as a process that keeps many Raft logs in a database.
   while (applied.members.level < Level.watchesAndLeases)

@@ -8,12 +8,15 @@ import * as Layer from "effect/Layer"
 import * as Logger from "effect/Logger"
 import { Scanner } from "../../../scripts/processes/Scanner.ts"
 import * as TemporaryDirectory from "../../../scripts/processes/TemporaryDirectory.ts"
+import { QuiescenceBarrier } from "../../../src/extend.ts"
 import {
   defaultSettings,
   EncryptionAdmin,
   KekProvider,
   KekProviderNone,
   Kv,
+  LeaseId,
+  Leases,
   Member,
   MemoryCluster,
   MemoryDisk,
@@ -159,6 +162,95 @@ describe.each(Object.entries(singleNodes))("a single node with a KEK (layer: %s)
   )
 })
 
+describe("a single node whose state is damaged", () => {
+  const damaged = Effect.fnUntraced(function* (begin) {
+    const other = "zzhbvnmq-other"
+    const { directory, node } = yield* plaintextStore(
+      singleNodes.Sealog,
+      Effect.andThen(Kv.put(other, "1"), begin)
+    )
+    const path = join(directory, "state/0/data.mdb")
+    writeFileSync(path, readFileSync(path, "latin1").replaceAll(other, "zzhbvnmq-otter"), "latin1")
+    return node
+  })
+
+  it.live("does not begin to encrypt, so that it still opens in plaintext", () =>
+    Effect.gen(function* () {
+      const node = yield* damaged(Effect.void)
+      for (const _ of ["found by the scan", "known from the mark"]) {
+        const refusal = yield* Effect.flip(session(node({ beginSealed: true })))
+        expect(refusal.message).toMatch(/must be false to open .* is damaged/)
+      }
+      expect(yield* session(node({ beginSealed: false }))).toMatchObject(untouched)
+    })
+  )
+
+  it.live("serves without a rewrite if its log is encrypted", () =>
+    Effect.gen(function* () {
+      const node = yield* damaged(Effect.andThen(enableStorage, cutOver))
+      const status = yield* session(node(), write)
+      expect(status).toMatchObject({ stored: value, steps: [], damage: {} })
+      expect(status.halted).toBeUndefined()
+    })
+  )
+})
+
+it.live("a start does not finish an encryption that would take the store over its quota", () =>
+  Effect.gen(function* () {
+    const fill = Effect.forEach(Array(5_000).keys(), (at) => Kv.put(`k/${at}`, "v"), {
+      concurrency: 500
+    })
+    const begin = Effect.all([fill, enableStorage, cutOver])
+    const { node } = yield* plaintextStore(singleNodes.Sealog, begin)
+    const { dataBytes } = yield* session(node({ beginSealed: false }))
+    const settings = { storeBytesMax: Math.ceil(1.1 * dataBytes) }
+    expect(yield* session(node({ settings }), write)).toMatchObject({
+      unfinished: [{ step: "rewrite" }],
+      warnings: [expect.stringContaining("quota")]
+    })
+  })
+)
+
+it.effect("a lease does not run while the start encrypts, because nothing can renew it", () =>
+  Effect.gen(function* () {
+    const disk = new MemoryDisk()
+    const leaseId = LeaseId.make("1".repeat(32))
+    const lease = Leases.use(({ grant }) => grant({ leaseId, ttlMillis: 3_000 }))
+    const plain = Sealog.layerKvMemory({ disk, nodeName, beginSealed: false })
+    yield* session(plain, Effect.andThen(lease, Kv.put(name, value, { lease: leaseId })))
+    const slowBarrier = Layer.effect(
+      QuiescenceBarrier,
+      QuiescenceBarrier.useSync((barrier) => ({
+        ...barrier,
+        drained: Effect.delay(barrier.drained, "20 seconds")
+      }))
+    )
+    const settings = { drainTimeout: "1 minute", cutoverTimeout: "2 minutes" }
+    const node = Sealog.layerKvMemory({
+      disk,
+      nodeName,
+      settings,
+      beginSealed: true,
+      parts: { barrier: slowBarrier }
+    })
+    const expires = Effect.gen(function* () {
+      yield* Effect.sleep("2 seconds")
+      expect(yield* Kv.getText(name)).toBe(value)
+      yield* Effect.sleep("3 seconds")
+    })
+    expect(yield* inTime(session(node, expires))).toMatchObject({ phase: 2, stored: undefined })
+  })
+)
+
+it.effect.each(Object.entries(singleNodes))(
+  "a start on a disk encrypts under a stopped clock (layer: %s)",
+  ([, nodeOf]) =>
+    Effect.gen(function* () {
+      const { node } = yield* plaintextStore(nodeOf)
+      expect(yield* session(node({ beginSealed: true }))).toMatchObject(finished)
+    })
+)
+
 it.live("a member opens its SOCKET only after it has encrypted its store", () =>
   Effect.gen(function* () {
     const { directory, node } = yield* plaintextStore(singleNodes.Member)
@@ -269,11 +361,19 @@ describe.each([undefined, true])(
 )
 
 it.live(
-  "with sealing, a MovableNode still opens a plaintext directory, and a new one begins encrypted",
+  "with sealing, a MovableNode still opens a plaintext directory, finishes a begun encryption, and a new one begins encrypted",
   () =>
     Effect.gen(function* () {
       const { node } = yield* plaintextStore(singleNodes.MovableNode)
-      expect(yield* session(node({ sealing: "required" }))).toMatchObject(untouched)
+      expect(yield* session(node({ sealing: "required" }), enableStorage)).toMatchObject({
+        phase: 1,
+        steps: []
+      })
+      expect(yield* session(node({ sealing: "required", beginSealed: false }))).toMatchObject({
+        phase: 1,
+        warnings: []
+      })
+      expect(yield* session(node({ sealing: "required" }))).toMatchObject(finished)
       const directory = yield* TemporaryDirectory.make("start-encryption")
       const fresh = singleNodes.MovableNode({ directory, sealing: "required", beginSealed: false })
       expect(yield* session(fresh, write)).toMatchObject(finished)
