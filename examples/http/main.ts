@@ -21,7 +21,11 @@ import { routes } from "./Service.ts"
 
 const directory = mkdtempSync(join(tmpdir(), "visits-"))
 
-const node = Sealog.layerKv({ directory, nodeName: NodeName.make("visits-1") }).pipe(
+const node = Sealog.layerKv({
+  directory,
+  nodeName: NodeName.make("visits-1"),
+  beginSealed: false
+}).pipe(
   // This key lasts for one run. Use `KekProviderFile` for a key that persists.
   Layer.provide(KekProviderMemory.layer({ bytes: crypto.getRandomValues(new Uint8Array(32)) }))
 )

@@ -19,9 +19,12 @@ export class SettingRefused extends ReadableError.WithSchema<SettingRefused>()("
   setting: Schema.String,
   reason: Schema.Literals(reasons),
   /** Describes the allowed values. */
-  expected: Schema.optionalKey(Schema.String)
+  expected: Schema.optionalKey(Schema.String),
+  /** Why the node needs the setting. The message begins with it. */
+  detail: Schema.optionalKey(Schema.String)
 }) {
   override get message(): string {
+    if (this.detail !== undefined) return `${this.detail}. Pass ${this.setting}: ${this.expected}`
     const advice = this.expected === undefined ? "" : `; it must be ${this.expected}`
     return `the setting ${this.setting} ${problems[this.reason]}${advice}`
   }

@@ -67,9 +67,16 @@ export const check = Effect.fnUntraced(function* (
   }
   const keks = given.filter((name) => name !== "directory")
   if (keks.length > 1) return yield* invalid("kekCommand", "omitted if kekFile is set")
+  // An encryption cannot be undone, so the option of the layers must not be ignored here.
+  if (Reflect.get(options, "beginSealed") === false && options.plaintext !== true) {
+    return yield* invalid(
+      "plaintext",
+      "true for plaintext; only the layers have the option beginSealed"
+    )
+  }
   if (keks.length === 1 || options.plaintext === true) return
   return yield* invalid(
     "kekCommand" in options && !("kekFile" in options) ? "kekCommand" : "kekFile",
-    "set, so that the data is encrypted. `sealog kek generate` creates a KEK. To store plaintext, pass plaintext: true"
+    "set, so that the data is encrypted. For a new store, create a KEK with `sealog kek generate`, or pass plaintext: true"
   )
 })

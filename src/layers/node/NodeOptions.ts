@@ -92,6 +92,15 @@ export const check = Effect.fnUntraced(function* (options: Options) {
       "omitted when the node has no KEK. To encrypt the data, provide a KEK (KekProviderFile, for example)"
     )
   }
+  // An encryption cannot be undone, so the option of `open` must not be ignored here.
+  const asksPlaintext =
+    Reflect.get(options, "plaintext") === true && options.beginSealed === undefined
+  if (asksPlaintext && !(yield* isEncryptionOff(options))) {
+    return yield* invalid(
+      "beginSealed",
+      "false for plaintext; only `open` has the option plaintext"
+    )
+  }
   if (!NodeEvent.routineLevels.includes(options.routineLogLevel ?? "Debug")) {
     return yield* invalid("routineLogLevel", '"Debug" or "Info"')
   }

@@ -69,8 +69,9 @@ export const run = Effect.fnUntraced(function* ({
     return yield* new SettingRefused({
       setting: "beginSealed",
       reason: "needed",
+      detail: "the node has a KEK, but its store is plaintext",
       expected:
-        "true or false, because the store is plaintext and the node has a KEK. Pass true to encrypt the store, which then opens only with this KEK. Pass false to keep the plaintext"
+        "true to encrypt the store, which then opens only with this KEK, or false to keep the plaintext"
     })
   }
   yield* Effect.catch(Effect.andThen(requireSound, encrypt), ({ message }) =>
@@ -128,7 +129,8 @@ const refuseIfPlaintext = Effect.fnUntraced(function* (cause: string) {
   return yield* new SettingRefused({
     setting: name,
     reason: "needed",
-    expected: `${value} to open the store without encrypting it. No data is lost, but the encryption failed: ${cause}`
+    detail: `cannot encrypt the store: ${cause}. No data is lost`,
+    expected: `${value} if the store must open before you fix that`
   })
 })
 

@@ -64,7 +64,7 @@ const whyRemain: Record<MemberAudit.Remain["kind"], string> = {
   otherState:
     "is an unused copy of the state: an old copy, or a new copy that is not installed yet",
   unfinished: "was left unfinished when the node stopped",
-  unknown: "does not belong to the node"
+  unknown: "does not belong to the node; move it out of the data directory"
 }
 
 const finishAdvice = "run `encryption enable`, or `NodeProcedures.encryptEverything` in a program"

@@ -1,5 +1,5 @@
 /** SPEC §17: a node that is given a KEK writes no plaintext, unless its program chose that. */
-import { existsSync, readFileSync, writeFileSync } from "node:fs"
+import { existsSync, readdirSync, readFileSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
 import { describe, expect, it } from "@effect/vitest"
 import * as Context from "effect/Context"
@@ -90,12 +90,22 @@ describe.each(Object.entries(singleNodes))("a single node with a KEK (layer: %s)
     })
   )
 
+  it.live("refuses the option `plaintext` of `open`, instead of encrypting", () =>
+    Effect.gen(function* () {
+      const directory = yield* TemporaryDirectory.make("start-encryption")
+      expect(yield* Effect.flip(session(nodeOf({ directory, plaintext: true })))).toMatchObject({
+        setting: "beginSealed"
+      })
+      expect(readdirSync(directory)).toEqual([])
+    })
+  )
+
   it.live("refuses a plaintext store without a choice, and leaves it to beginSealed: false", () =>
     Effect.gen(function* () {
       const { node } = yield* plaintextStore(nodeOf)
       const refusal = yield* Effect.flip(session(node()))
       expect(refusal).toMatchObject({ _tag: "SettingRefused", setting: "beginSealed" })
-      expect(refusal.message).toContain("true or false")
+      expect(refusal.message).toMatch(/Pass beginSealed: true to encrypt .* or false to keep/)
       const kept = { ...untouched, warnings: [] }
       expect(yield* session(node({ beginSealed: false }))).toMatchObject(kept)
       expect(yield* session(node(), Effect.void, KekProviderNone.layer)).toMatchObject(kept)
@@ -179,7 +189,7 @@ describe("a single node whose state is damaged", () => {
       const node = yield* damaged(Effect.void)
       for (const _ of ["found by the scan", "known from the mark"]) {
         const refusal = yield* Effect.flip(session(node({ beginSealed: true })))
-        expect(refusal.message).toMatch(/must be false to open .* is damaged/)
+        expect(refusal.message).toMatch(/is damaged.* Pass beginSealed: false/)
       }
       expect(yield* session(node({ beginSealed: false }))).toMatchObject(untouched)
     })
@@ -286,7 +296,9 @@ describe("a single node without room", () => {
       Effect.gen(function* () {
         const { makeRoom, node } = yield* onFullDisk(begin)
         const refusal = yield* Effect.flip(session(node({ beginSealed: true })))
-        expect(refusal.message).toMatch(/beginSealed is needed; it must be false to open .* space/)
+        expect(refusal.message).toMatch(
+          /^cannot encrypt the store: .* space.* Pass beginSealed: false/
+        )
         expect(yield* session(node({ beginSealed: false }))).toMatchObject({ ...untouched, phase })
         makeRoom()
         expect(yield* session(node({ beginSealed: true }))).toMatchObject(finished)

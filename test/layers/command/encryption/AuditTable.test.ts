@@ -104,7 +104,9 @@ describe("the report of `sealog encryption audit`", () => {
     expect(lines.some((line) => /^n3: state\/4 is an unused copy of the state/.test(line))).toBe(
       true
     )
-    expect(lines).toContain('n3: "a\\nb" does not belong to the node')
+    expect(lines).toContain(
+      'n3: "a\\nb" does not belong to the node; move it out of the data directory'
+    )
     expect(lines.at(-1)).toBe("not everything is proven to be encrypted")
   })
 
