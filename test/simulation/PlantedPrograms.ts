@@ -59,6 +59,18 @@ export const rotationRacesMarker = narrow({
     )
 })
 
+/** Like {@link rotationRacesMarker}, but the run is so short that it can end between two cutovers. */
+export function rotationRacesLastMarker(drawn: Program): Program {
+  const { faults, pace, ...program } = rotationRacesMarker(drawn)
+  return {
+    ...program,
+    pace: { ...pace, horizonMillis: 600 },
+    faults: faults
+      .filter(({ fault }) => fault.kind === "rotation")
+      .map((timed) => ({ ...timed, atMillis: 0 }))
+  }
+}
+
 /**
  * Rotates the storage key, which the marker does not name, while disks are slow. The rotation is decided
  * before the marker and written after it.

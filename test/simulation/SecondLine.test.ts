@@ -4,11 +4,13 @@
  *
  * `PlantedBugs.test.ts` shows that each of these bugs is unsafe without the guard.
  */
+
 import { describe, expect, it } from "vitest"
 import { AppendGuard } from "../../src/domain/engine/AppendGuard.ts"
 import * as Catching from "./Catching.ts"
 import type { Planted } from "./Planted.ts"
 import * as PlantedCutoverBugs from "./PlantedCutoverBugs.ts"
+import { rotationRacesLastMarker } from "./PlantedPrograms.ts"
 import { both, type Method, patched } from "./PlantedServices.ts"
 import * as Search from "./Search.ts"
 import { simulate } from "./Simulation.ts"
@@ -20,6 +22,8 @@ interface Cost {
   readonly refused: number
   /** Whether the cluster stalls. If false, it must make progress in every run. */
   readonly standsStill: boolean
+  /** Replaces the narrowing of the bug. */
+  readonly program?: Planted["program"]
 }
 
 const some: Cost = { refused: 1, standsStill: false }
@@ -35,7 +39,12 @@ const costs: Readonly<Record<string, Cost & { readonly seed: number }>> = {
   snapshotLeavesFlag: { ...all, seed: 54 },
   flagSetBeforeApply: { ...all, seed: 3 },
   /** Lasts until a cutover succeeds, which requires all members to be up. */
-  staleMarkerSetsFlag: { refused: 10, standsStill: true, seed: 5 },
+  staleMarkerSetsFlag: {
+    refused: 10,
+    standsStill: true,
+    seed: 12,
+    program: rotationRacesLastMarker
+  },
   secondMarkerLetIn: { ...some, seed: 6 },
   intakeBeforeNoop: { ...some, seed: 2 },
   proposalNotBoundToTerm: { ...some, seed: 3 },
@@ -79,9 +88,9 @@ describe("while AppendGuard rejects wrongly encrypted entries, a planted bug in 
   it.for(Object.entries(PlantedCutoverBugs.secondLine))(
     "reduces availability, but breaks no safety invariant: %s",
     async ([name, planted]) => {
-      const { alone, program } = planted
-      const bug = { ...alone!, ...(program && { program }) }
       const cost = costs[name]!
+      const program = cost.program ?? planted.program
+      const bug = { ...planted.alone!, ...(program && { program }) }
       const match = await Search.find(cost, (seed) => isShownBy(seed, bug, cost))
       expect(match, `no run shows what ${name} costs`).toBeDefined()
     }
