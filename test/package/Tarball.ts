@@ -17,7 +17,7 @@ export interface Tarballs {
 
 const inputs = [
   ...["package.json", "package-lock.json", "tsconfig.json", "tsconfig.build.json"],
-  ...["README.md", "CONTRIBUTING.md", "SECURITY.md", "LICENSE", "docs"],
+  ...["README.md", "CHANGELOG.md", "CONTRIBUTING.md", "SECURITY.md", "LICENSE", "docs"],
   ...["src", "examples", "deploy", "scripts/build.ts", "scripts/build"]
 ]
 

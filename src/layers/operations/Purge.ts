@@ -60,7 +60,7 @@ export type Progress = {
 export type Event = Procedure.Step<(typeof steps)[number]> | Progress | RollingScrub.Event
 
 const refusals = {
-  level: `a purge needs level ${Level.purge}; run \`sealog upgrade finish\` first`,
+  level: `a purge needs level ${Level.purge}; \`sealog upgrade finish\` names the member that holds it back`,
   database:
     "this node is set up for a log in a database, and Sealog cannot erase the files of a database",
   outdated: "a member runs an earlier release, which has no purge; upgrade every member",
