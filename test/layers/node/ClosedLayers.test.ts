@@ -240,7 +240,7 @@ it.live("closing a node ends a cutover and the calls that wait for it, at any st
     const calls = {
       cutover: Cutover.use(({ enableRaftEnvelope }) => enableRaftEnvelope),
       rotation: EncryptionAdmin.use(({ rotateDek }) => rotateDek({ purpose: "storage" })),
-      level: ClusterAdmin.use(() => raiseLevel),
+      level: ClusterAdmin.use(({ raiseLevel }) => raiseLevel),
       rewrite: EncryptionAdmin.use(({ rewrite }) => rewrite),
       put
     }
