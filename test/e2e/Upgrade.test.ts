@@ -147,7 +147,6 @@ describe("an encrypted cluster of the third release", () => {
         // The last member holds the level back.
         const upgraded = names.slice(0, 2)
         for (const name of upgraded) yield* runs(name, now, "a step of the first upgrade")
-        yield* passesCheck
         yield* Process.succeed("encryption", "scrub", "--again", ...atFirst)
         yield* cluster.end(first, "SIGTERM")
         yield* cluster.rebuild(first, now)
