@@ -70,7 +70,6 @@ export const judgeLevel = (
 export function ofFirstProbe(report: Report): Report {
   const { answer, reason } = report
   if (answer === undefined) return report
-  if (!SourceProbe.isUnderstoodBy(answer.softwareVersion)) return { ...report, reason: undefined }
   if (reason?._tag === "KeyNotHeld")
     return { ...report, reason: { ...reason, isSourceChanged: true } }
   if (reason?._tag !== "KekMissing") return report

@@ -6,23 +6,11 @@
  * Proof: `test/layers/command/encryption/AuditTable.test.ts`, `test/e2e/Audit.test.ts`.
  */
 
-import * as Effect from "effect/Effect"
 import type { AuditedMember, ClusterAudit } from "../../domain/api/AuditApi.ts"
 import type * as FileHistory from "../../domain/audit/FileHistory.ts"
 import * as MemberAudit from "../../domain/audit/MemberAudit.ts"
 import * as PrintableText from "../../domain/PrintableText.ts"
-import * as ReadableError from "../../domain/ReadableError.ts"
-import * as Connection from "../wire/Connection.ts"
 import type { Client } from "./ProcedureClient.ts"
-
-/** The connected node does not support audits, so no member was audited. */
-export class AuditUnavailable extends ReadableError.Tagged("AuditUnavailable")<{
-  readonly endpoint: string
-}> {
-  override get message() {
-    return `the node at ${this.endpoint} runs an earlier release, which has no audit; upgrade it, or ask another member`
-  }
-}
 
 export const isCleanMember = ({ audit }: AuditedMember): boolean =>
   audit !== undefined && MemberAudit.leftOf(audit).length === 0
@@ -31,14 +19,7 @@ export const isCleanMember = ({ audit }: AuditedMember): boolean =>
 export const isClean = ({ isConfirmed, members }: ClusterAudit): boolean =>
   isConfirmed && members.length > 0 && members.every(isCleanMember)
 
-export const run = (client: Client) =>
-  Effect.catchTag(client.clusterAudit, "RequestDied", (failure) =>
-    Effect.fail(
-      Connection.isUnknownRequest(failure)
-        ? new AuditUnavailable({ endpoint: failure.endpoint })
-        : failure
-    )
-  )
+export const run = (client: Client) => client.clusterAudit
 
 /** Returns the reasons why an audit is not clean, one sentence each. */
 export const reasonsOf = ({ isConfirmed, members }: ClusterAudit): ReadonlyArray<string> => {

@@ -9,7 +9,6 @@ import * as Effect from "effect/Effect"
 import { CapabilityCheckFailed } from "../../domain/capability/Errors.ts"
 import type { CapabilityReason } from "../../domain/capability/Reason.ts"
 import type { NodeName } from "../../domain/Ids.ts"
-import * as Connection from "../wire/Connection.ts"
 import { type Client, untilKnown } from "./ProcedureClient.ts"
 
 /** Fails as the first step would. Checks nothing once that step is done. */
@@ -18,9 +17,6 @@ export const run = (client: Client) =>
     Effect.tap(({ refusal }) => (refusal === undefined ? Effect.void : Effect.fail(refusal))),
     Effect.flatMap(({ uncheckedKeks = [] }) =>
       refuse(uncheckedKeks, { _tag: "KekMissing", problem: "sourceFails" })
-    ),
-    Effect.catchTag("RequestDied", (failure) =>
-      Connection.isUnknownRequest(failure) ? checkStatuses(client) : Effect.fail(failure)
     )
   )
 
@@ -33,13 +29,3 @@ const refuse = (
     : Effect.fail(
         new CapabilityCheckFailed({ nodes: nodeNames.map((nodeName) => ({ nodeName, reason })) })
       )
-
-/** An earlier release lacks the request, but reports which members have a KEK. */
-const checkStatuses = Effect.fnUntraced(function* (client: Client) {
-  const members = yield* untilKnown(client, client.encryptionSurvey)
-  if (members.some(({ status }) => status !== undefined && status.phase > 0)) return
-  const nodeNames = members
-    .filter(({ status }) => status?.hasKek === false)
-    .map(({ nodeName }) => nodeName)
-  yield* refuse(nodeNames, { _tag: "EncryptionOff" })
-})

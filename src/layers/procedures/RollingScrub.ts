@@ -9,8 +9,7 @@ import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import type { LogIndex, MemberId, NodeName } from "../../domain/Ids.ts"
 import { ScrubHeldUp, type ScrubSpaceLow } from "../../domain/scrub/Errors.ts"
-import { isRenewed, type PlaintextKind, type Planned } from "../../domain/scrub/ScrubPlan.ts"
-import * as Connection from "../wire/Connection.ts"
+import type { PlaintextKind, Planned } from "../../domain/scrub/ScrubPlan.ts"
 import type { Report } from "./Procedure.ts"
 import type { Client } from "./ProcedureClient.ts"
 import * as ScrubWait from "./ScrubWait.ts"
@@ -44,12 +43,12 @@ export type MemberResult = {
   /** How long the member took. */
   readonly millis: number
   /**
-   * The plaintext that can still be in the member's files. A member of an earlier release omits this field.
+   * The plaintext that can still be in the member's files.
    * - `values`: values from before encryption, because no rewrite had ended when the state was copied.
    * - `names`: the names of keys, because the cluster's level could not seal them.
    * - `nodeKey`: the private key in `NODE-KEY`.
    */
-  readonly stays?: ReadonlyArray<PlaintextKind>
+  readonly stays: ReadonlyArray<PlaintextKind>
   /** True if the member deleted the state file that a repair had set aside. */
   readonly removedDamaged?: boolean
 }
@@ -161,45 +160,14 @@ const scrubMember = Effect.fnUntraced(function* (
     report,
     { awaitsAnswer, nodeName }
   )
-  const files = { log: outcome.logIndex, state: outcome.stateIndex }
-  if (through !== undefined && !isRenewed(files, through)) return yield* outdated([nodeName])
   const millis = (yield* Clock.currentTimeMillis) - startedAt
   const member: MemberResult = { memberId, nodeName, ...outcome, millis }
   yield* report({ _tag: "MemberScrubbed", member })
   return member
 })
 
-/**
- * Fetches the scrub plan. If the node's release is too old for this request, fails with the reason
- * `outdated`.
- */
 const fetchPlan = (
   client: Client,
   { again, awaitsAnswer, through }: Options,
   report: Report<Event>
-) =>
-  ScrubWait.run(client, client.scrubPlan(again, through), report, { awaitsAnswer }).pipe(
-    Effect.catchTag("RequestDied", (failure) =>
-      Connection.isUnknownRequest(failure)
-        ? Effect.flatMap(client.status, ({ nodeName }) => Effect.fail(outdated([nodeName])))
-        : Effect.fail(failure)
-    ),
-    Effect.tapError(({ _tag }) =>
-      _tag === "ScrubTooEarly" && through !== undefined ? failAsIgnored(client) : Effect.void
-    ),
-    Effect.tap((plan) => (plan.through === through ? Effect.void : failAsIgnored(client)))
-  )
-
-/** Names the members whose release ignores `through`. The same releases omit `fileBytes`. */
-const failAsIgnored = Effect.fnUntraced(function* (client: Client) {
-  const own = yield* client.status
-  const others = yield* Effect.orElseSucceed(client.statusSurvey, () => [])
-  const earlier = [own, ...others].filter(({ fileBytes }) => fileBytes === undefined)
-  return yield* outdated((earlier.length > 0 ? earlier : [own]).map(({ nodeName }) => nodeName))
-})
-
-const outdated = (nodeNames: ReadonlyArray<NodeName>): ScrubHeldUp =>
-  new ScrubHeldUp({
-    cutoverIndex: 0 as LogIndex,
-    nodes: nodeNames.map((nodeName) => ({ nodeName, reason: "outdated" }))
-  })
+) => ScrubWait.run(client, client.scrubPlan(again, through), report, { awaitsAnswer })

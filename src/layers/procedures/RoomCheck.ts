@@ -13,7 +13,6 @@ import { SpaceLow } from "../../domain/engine/Errors.ts"
 import type { NodeName } from "../../domain/Ids.ts"
 import { ScrubSpaceLow } from "../../domain/scrub/Errors.ts"
 import { quotaRemedy } from "../../domain/state/StoreSize.ts"
-import * as Connection from "../wire/Connection.ts"
 import { type Client, untilKnown } from "./ProcedureClient.ts"
 
 /** The room of a member that has work left. */
@@ -23,7 +22,6 @@ export type MemberRoom = NonNullable<SuccessOf<"EncryptionRoom">["room"]> & {
 
 const unmeasuredTexts = {
   silent: "it does not answer",
-  outdated: "it, or the connected node, runs an earlier release",
   scrubbing: "it is scrubbing its files",
   damaged: "its state is damaged"
 } as const
@@ -73,21 +71,13 @@ export const measure = Effect.fnUntraced(function* (client: Client) {
 
 type Quota = NonNullable<MemberRoom["quota"]>
 
-/** The most that the member's data take at any moment of the job. An earlier release has a looser bound. */
-export const peakBytesOf = (quota: Quota): number => quota.dataBytesPeak ?? quota.dataBytesMax
-
-/** Release 1.3.0 reports no likely size. The middle of its bounds would refuse stores that fit. */
-const endsOver = (quota: Quota): boolean =>
-  (quota.dataBytesLikely ?? quota.dataBytesMin) >= quota.bytesMax
+const endsOver = (quota: Quota): boolean => quota.dataBytesLikely >= quota.bytesMax
 
 const isLikelyOver = ({ isCutOver }: Room, quota: Quota): boolean => !isCutOver && endsOver(quota)
 
 /** A rewrite goes on without its caller, so a later refusal would only keep the plaintext from the scrub. */
 const mayGoOver = (room: Room, quota: Quota): boolean =>
-  !room.hasRewriteBegun &&
-  (quota.dataBytesPeak === undefined
-    ? isLikelyOver(room, quota)
-    : quota.dataBytesPeak >= quota.bytesMax)
+  !room.hasRewriteBegun && quota.dataBytesPeak >= quota.bytesMax
 
 /** Fails if a disk or a quota is too small. By default, the worst case must fit in the quota. */
 export function requireEnough(
@@ -106,7 +96,7 @@ export function requireEnough(
       quota !== undefined && isRefused(room, quota)
         ? {
             nodeName,
-            quota: { bytes: peakBytesOf(quota), bytesMax: quota.bytesMax, isEstimate: true }
+            quota: { bytes: quota.dataBytesPeak, bytesMax: quota.bytesMax, isEstimate: true }
           }
         : []
     )
@@ -121,9 +111,9 @@ export const warningsOf = ({ members, unmeasured }: Room): ReadonlyArray<string>
     ({ nodeName, reason }) => `the room on ${nodeName} was not checked: ${unmeasuredTexts[reason]}`
   ),
   ...members.flatMap(({ nodeName, quota }) =>
-    quota === undefined || peakBytesOf(quota) < quota.bytesMax
+    quota === undefined || quota.dataBytesPeak < quota.bytesMax
       ? []
-      : `once encrypted, the data on ${nodeName} take ${quota.dataBytesMin} to ${peakBytesOf(quota)} bytes, and puts fail from its quota of ${quota.bytesMax} on; ${quotaRemedy}`
+      : `once encrypted, the data on ${nodeName} take ${quota.dataBytesMin} to ${quota.dataBytesPeak} bytes, and puts fail from its quota of ${quota.bytesMax} on; ${quotaRemedy}`
   )
 ]
 
@@ -185,13 +175,8 @@ type Answer = Omit<SuccessOf<"EncryptionRoom">, "reason"> & {
 function ask(client: Client, { id, nodeName, status }: SurveyedNode) {
   const unmeasured = (reason: Unmeasured["reason"]) => Effect.succeed<Answer>({ reason })
   const request = client.call("EncryptionRoom", { memberId: id })
-  const answer = untilKnown(client, request).pipe(
-    Effect.catchTag("ScrubHeldUp", ({ nodes }) =>
-      unmeasured(nodes[0]?.reason === "outdated" ? "outdated" : "silent")
-    ),
-    Effect.catchTag("RequestDied", (failure) =>
-      Connection.isUnknownRequest(failure) ? unmeasured("outdated") : Effect.fail(failure)
-    )
+  const answer = Effect.catchTag(untilKnown(client, request), "ScrubHeldUp", () =>
+    unmeasured("silent")
   )
   return Effect.map(status === undefined ? unmeasured("silent") : answer, (fields: Answer) => ({
     room: fields.room,

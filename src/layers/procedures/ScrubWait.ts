@@ -128,7 +128,6 @@ function waitOf(failure: unknown): Waiting | undefined {
   if (!(failure instanceof ScrubHeldUp)) return undefined
   const namesOf = (cause: ScrubHeldUp["nodes"][number]["reason"]) =>
     failure.nodes.flatMap(({ nodeName, reason }) => (reason === cause ? [nodeName] : []))
-  if (namesOf("outdated").length > 0) return undefined
   return namesOf("silent").length > 0
     ? waiting("answer", ...namesOf("silent"))
     : waiting("catchUp", ...namesOf("lagging"))

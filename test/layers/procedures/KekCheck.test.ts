@@ -7,7 +7,6 @@ import { expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Logger from "effect/Logger"
-import { RequestDied } from "../../../src/domain/api/Errors.ts"
 import { KeyEncryptionKey } from "../../../src/domain/encryption/DataKey.ts"
 import { KekUnavailable } from "../../../src/domain/encryption/Errors.ts"
 import {
@@ -21,7 +20,6 @@ import {
   runProcedure,
   Sealog
 } from "../../../src/index.ts"
-import * as KekCheck from "../../../src/layers/procedures/KekCheck.ts"
 import { Keystore } from "../../../src/services/encryption/Keystore.ts"
 import { isOfLoad } from "../../support/LoadWarnings.ts"
 import { temporaryDirectory } from "../../support/ProcessSealog.ts"
@@ -116,24 +114,6 @@ it.live.each([
       source.load = keyOf(2)
       expect((yield* onNode(encrypt)).isClean).toBe(true)
       expect(warnings).toEqual([])
-    })
-)
-
-it.effect(
-  "the KEK check before encryption fails for a member of a release before 1.5.0 only if it has no KEK",
-  () =>
-    Effect.gen(function* () {
-      const check = (status: object) =>
-        KekCheck.run({
-          encryptionPreflight: Effect.fail(
-            new RequestDied({ endpoint: "n", cause: "Unknown request tag" })
-          ),
-          encryptionSurvey: Effect.succeed([{ nodeName: "n1", status }])
-        } as never)
-      expect(yield* Effect.flip(check({ phase: 0, hasKek: false }))).toMatchObject({
-        nodes: [{ nodeName: "n1", reason: { _tag: "EncryptionOff" } }]
-      })
-      for (const phase of [0, 1]) yield* check({ phase, hasKek: true })
     })
 )
 

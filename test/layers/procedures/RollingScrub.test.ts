@@ -5,7 +5,7 @@ import * as Fiber from "effect/Fiber"
 import * as TestClock from "effect/testing/TestClock"
 import { NotLeader } from "../../../src/domain/engine/Errors.ts"
 import type { LogIndex, NodeName } from "../../../src/domain/Ids.ts"
-import { ScrubHeldUp, ScrubNotDone, ScrubTooEarly } from "../../../src/domain/scrub/Errors.ts"
+import { ScrubHeldUp, ScrubNotDone } from "../../../src/domain/scrub/Errors.ts"
 import type { Client } from "../../../src/layers/procedures/ProcedureClient.ts"
 import * as RollingScrub from "../../../src/layers/procedures/RollingScrub.ts"
 
@@ -76,38 +76,14 @@ describe("a rolling scrub, which rewrites the files of one member after another"
     })
   )
 
-  it.effect(
-    "waits for a member that restarts, but fails if a member stays down or runs an earlier release",
-    () =>
-      Effect.gen(function* () {
-        const plan = (seconds: number) => (seconds < 55 ? heldUp("silent") : planOf(2))
-        const waits = ["answer n2"]
-        expect(yield* scrubWith({ plan })).toMatchObject({ result: { _tag: "Success" }, waits })
-        const result = { failure: { _tag: "ScrubHeldUp" } }
-        expect(yield* scrubWith({ plan: () => heldUp("silent") })).toMatchObject({ result, waits })
-        expect(yield* scrubWith({ plan: () => heldUp("outdated") })).toMatchObject({
-          result,
-          waits: []
-        })
-      })
-  )
-
-  it.effect(
-    "fails and reports a member as outdated if the member's release ignores `through`, the log index to compact up to",
-    () =>
-      Effect.gen(function* () {
-        const options = { again: false, through: 9 as LogIndex }
-        const member = () => Effect.succeed({ wasClean: true, logIndex: 9, stateIndex: 9 })
-        const plans = [
-          planOf(1),
-          Effect.fail(new ScrubTooEarly({})),
-          Effect.map(planOf(1), (plan) => ({ ...plan, ...options }))
-        ]
-        for (const plan of plans) {
-          const { result } = yield* scrubWith({ member, options, plan: () => plan })
-          expect(result).toHaveProperty("failure.nodes.0", { nodeName: n1, reason: "outdated" })
-        }
-      })
+  it.effect("waits for a member that restarts, but fails if a member stays down", () =>
+    Effect.gen(function* () {
+      const plan = (seconds: number) => (seconds < 55 ? heldUp("silent") : planOf(2))
+      const waits = ["answer n2"]
+      expect(yield* scrubWith({ plan })).toMatchObject({ result: { _tag: "Success" }, waits })
+      const result = { failure: { _tag: "ScrubHeldUp" } }
+      expect(yield* scrubWith({ plan: () => heldUp("silent") })).toMatchObject({ result, waits })
+    })
   )
 
   it.effect("reports that it waits for a quorum while there is no leader, and then succeeds", () =>

@@ -132,62 +132,33 @@ it.effect(
   }
 )
 
-it.effect(
-  "the space check before encryption only warns if a member cannot be measured or might reach its quota",
-  () =>
-    Effect.gen(function* () {
-      const quota = { bytesMax: 100, dataBytesMin: 99, dataBytesMax: 100 }
-      const heldUp = (reason: string) =>
-        Effect.fail(
-          new ScrubHeldUp({ cutoverIndex: 0, nodes: [{ nodeName: "n", reason }] } as never)
-        )
-      const answers = [
-        Effect.die("a silent member is not asked"),
-        heldUp("silent"),
-        heldUp("outdated"),
-        Effect.fail(
-          new RequestDied({ endpoint: "n", cause: "Unknown request tag: EncryptionRoom" })
-        ),
-        Effect.succeed({ reason: "scrubbing" }),
-        Effect.succeed({}),
-        Effect.succeed({ room: { neededBytes: 5, freeBytes: 5, quota } })
-      ]
-      const nodes = answers.map((_, id) => ({
-        id,
-        nodeName: `n${id}`,
-        ...(id > 0 && { status: {} })
-      }))
-      const room = yield* RoomCheck.measure({
-        encryptionSurvey: Effect.succeed(nodes),
-        call: (_: string, { memberId }: { memberId: number }) => answers[memberId]
-      } as never)
-      yield* RoomCheck.requireEnough(room)
-      expect(RoomCheck.warningsOf(room)).toEqual([
-        "the room on n0 was not checked: it does not answer",
-        "the room on n1 was not checked: it does not answer",
-        expect.stringMatching(/n2 .* earlier release/),
-        expect.stringMatching(/n3 .* earlier release/),
-        "the room on n4 was not checked: it is scrubbing its files",
-        expect.stringMatching(/n6 take 99 to 100 bytes/)
-      ])
-    })
-)
-
-it.effect(
-  "the quota check before encryption refuses if the estimated encrypted size reaches the quota, and uses the minimum size if there is no estimate",
-  () =>
-    Effect.gen(function* () {
-      const isRefused = (sizes: object) =>
-        Effect.isFailure(
-          RoomCheck.requireEnough({
-            members: [{ nodeName: "n1", quota: { bytesMax: 100, dataBytesMax: 200, ...sizes } }]
-          } as never)
-        )
-      expect(yield* isRefused({ dataBytesMin: 90, dataBytesLikely: 100 })).toBe(true)
-      expect(yield* isRefused({ dataBytesMin: 90, dataBytesLikely: 99 })).toBe(false)
-      expect(yield* isRefused({ dataBytesMin: 100 })).toBe(true)
-      expect(yield* isRefused({ dataBytesMin: 99 })).toBe(false)
-    })
+it.effect("the space check before encryption only warns if a member cannot be measured", () =>
+  Effect.gen(function* () {
+    const heldUp = (reason: string) =>
+      Effect.fail(new ScrubHeldUp({ cutoverIndex: 0, nodes: [{ nodeName: "n", reason }] } as never))
+    const answers = [
+      Effect.die("a silent member is not asked"),
+      heldUp("silent"),
+      Effect.succeed({ reason: "scrubbing" }),
+      Effect.succeed({}),
+      Effect.succeed({ room: { neededBytes: 5, freeBytes: 5 } })
+    ]
+    const nodes = answers.map((_, id) => ({
+      id,
+      nodeName: `n${id}`,
+      ...(id > 0 && { status: {} })
+    }))
+    const room = yield* RoomCheck.measure({
+      encryptionSurvey: Effect.succeed(nodes),
+      call: (_: string, { memberId }: { memberId: number }) => answers[memberId]
+    } as never)
+    yield* RoomCheck.requireEnough(room)
+    expect(RoomCheck.warningsOf(room)).toEqual([
+      "the room on n0 was not checked: it does not answer",
+      "the room on n1 was not checked: it does not answer",
+      "the room on n2 was not checked: it is scrubbing its files"
+    ])
+  })
 )
 
 const roomWithPeaks = (peaks: ReadonlyArray<number>, status: object) =>
