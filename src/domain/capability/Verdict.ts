@@ -13,7 +13,6 @@ import * as Limits from "../Limits.ts"
 import type { CapabilityAnswer } from "./CapabilityAnswer.ts"
 import * as Formats from "./Formats.ts"
 import type { CapabilityReason, IdentityDifference, UnreachableDetail } from "./Reason.ts"
-import * as SourceProbe from "./SourceProbe.ts"
 
 /** The node that was challenged. `member` is `undefined` for a node that is waiting to join. */
 export interface ChallengedNode extends WriterIdentity {
