@@ -4,21 +4,22 @@
  * node is probed again.
  *
  * An open connection is not enough, because the kernel accepts connections and bytes even for a suspended
- * process. Proof: `test/layers/client/Endpoints.test.ts`.
+ * process. Proof: `test/layers/client/Endpoints.test.ts`, `Liveness.test.ts`.
  */
 import type * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import * as Semaphore from "effect/Semaphore"
 import * as Socket from "effect/socket/Socket"
 import * as MonotonicClock from "../runtime/MonotonicClock.ts"
+import * as RunningClock from "../runtime/RunningClock.ts"
 
 /** How long the node counts as responsive after bytes have arrived from it. */
 const freshMillis = 1_000
 
 /** The mutable state that tracks whether the node on one connection is responsive. */
 export class RpcPulse {
-  /** The number of batches of bytes received so far. */
-  heardCount = 0
+  /** Since when a call has waited without any bytes arriving, on the `RunningClock`. */
+  private quietSince: number | undefined
   private lastReadAt = Number.NEGATIVE_INFINITY
   private hasAnswered = false
   private readonly nowMillis: () => number
@@ -32,10 +33,10 @@ export class RpcPulse {
     return this.hasAnswered && this.nowMillis() - this.lastReadAt < freshMillis
   }
 
-  /** Returns a socket that updates `heardCount` and `lastReadAt` whenever bytes arrive. */
+  /** Returns a socket that notes whenever bytes arrive. */
   heardOn({ reader, writer }: Socket.Socket): Socket.Socket {
     const recordRead = Effect.sync(() => {
-      this.heardCount += 1
+      this.quietSince = undefined
       this.lastReadAt = this.nowMillis()
     })
     return Socket.make({
@@ -45,6 +46,21 @@ export class RpcPulse {
         pull: Effect.tap(pull, () => recordRead)
       }))
     })
+  }
+
+  /**
+   * Waits until calls have waited for `millis` without any bytes arriving. The time runs from the earliest
+   * call, so that later calls do not keep a client at a frozen node for longer.
+   */
+  silentFor(millis: number): Effect.Effect<void> {
+    const wait: Effect.Effect<void> = Effect.flatMap(RunningClock.nowMillis, (now) => {
+      this.quietSince ??= now
+      const remainingMillis = this.quietSince + millis - now
+      return remainingMillis < 1
+        ? Effect.void
+        : Effect.andThen(Effect.sleep(Math.min(remainingMillis, freshMillis)), wait)
+    })
+    return wait
   }
 
   /**
