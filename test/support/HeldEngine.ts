@@ -51,6 +51,7 @@ export class HeldEngine {
       isRolledBack: () => false,
       propose: (proposal) =>
         Effect.callback<Position, ProposeRejection>((resume) => {
+          proposal.onTurn?.()
           const position = { index: (this.held.length + 1) as LogIndex, term: proposal.term }
           this.held.push({
             proposal,

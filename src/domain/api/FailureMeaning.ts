@@ -8,7 +8,7 @@
  */
 import type * as Rpc from "effect/rpc/Rpc"
 import type * as RpcGroup from "effect/rpc/RpcGroup"
-import { LeaderNotReady } from "../engine/Errors.ts"
+import { LeaderNotReady, NotLeader } from "../engine/Errors.ts"
 import type { Compacted } from "../watch/Errors.ts"
 import * as ApiErrors from "./Errors.ts"
 import type { SealogApi } from "./SealogApi.ts"
@@ -154,6 +154,10 @@ export function of(failure: { readonly _tag: string }): Meaning {
 /** Whether the call was refused for an overdue key or for the clocks, which does not concern other calls. */
 export const isOfExpiry = (failure: unknown): boolean =>
   failure instanceof LeaderNotReady && failure.expiry !== undefined
+
+/** Whether the write waited in a node for its whole time-out, and was not proposed. */
+export const isLate = (failure: unknown): boolean =>
+  failure instanceof NotLeader && failure.isLate === true
 
 /** Whether the node refuses the call until an operator corrects the clocks. */
 export const needsClocks = (failure: unknown): boolean =>

@@ -68,9 +68,9 @@ export interface Operation<in Payload = never> {
   readonly waitsFor: "nothing" | "election" | "leader" | "cutover" | "outcome"
   /**
    * Selects the time-out for the leader's answer when a member forwards this request. The durations are in
-   * `layers/front/Routes`.
+   * `layers/front/Routes`. With `write`, one deadline limits all waits of the request (`WriteDeadline`).
    */
-  readonly takes?: "proposal" | "change" | "admission" | "cutover" | "survey" | "audit"
+  readonly takes?: "write" | "proposal" | "change" | "admission" | "cutover" | "survey" | "audit"
   readonly repeat: Repeat
   /**
    * The resources, such as bytes of memory, that the request occupies until its response is sent. They count
@@ -102,7 +102,7 @@ const write = {
   role: "write",
   runs: "leader",
   waitsFor: "cutover",
-  takes: "proposal",
+  takes: "write",
   repeat: "ifNotProposed",
   holds: request
 } as const
@@ -192,11 +192,17 @@ export const operations = {
 
   // Watches and leases.
   Watch: { ...read, keys: spanOf, repeat: "never", holds: { watches: 1 } },
-  WatchKeep: { ...write, role: "read", waitsFor: "leader", repeat: "untilKnown" },
+  WatchKeep: {
+    ...write,
+    role: "read",
+    waitsFor: "leader",
+    takes: "proposal",
+    repeat: "untilKnown"
+  },
   WatchLimit: { ...administration, takes: "proposal" },
   LeaseGrant: lease,
   LeaseKeepAlive: lease,
-  LeaseList: lease,
+  LeaseList: { ...lease, takes: "proposal" },
   LeaseRevoke: { ...lease, canReachAnyKey: true },
 
   // The state of nodes.
@@ -278,7 +284,13 @@ export const operations = {
   /** This request turns access control off, so only the operator of a node may send it. */
   AccessOpen: { ...administration, role: "operator", takes: "proposal" },
   AccessRenewKey: { ...administration, takes: "proposal" },
-  AccessSeen: { ...write, role: "admin", isBetweenMembers: true, waitsFor: "nothing" },
+  AccessSeen: {
+    ...write,
+    role: "admin",
+    isBetweenMembers: true,
+    waitsFor: "nothing",
+    takes: "proposal"
+  },
   AccessUsers: { ...adminQuestion, isBetweenMembers: true },
 
   ReplicaRead: { ...read, role: "admin", isBetweenMembers: true },

@@ -129,6 +129,19 @@ export class GroupCommit<W extends Waiting> {
     return syncGroup
   }
 
+  /** Replaces a sync group that was taken by its requests that `isKept` accepts. Settle the new batches. */
+  narrow(syncGroup: SyncGroup<W>, isKept: (request: W) => boolean): SyncGroup<W> {
+    return syncGroup.flatMap((batch) => {
+      const kept = batch.filter(isKept)
+      const weight = this.unapplied.get(batch) ?? 0
+      this.settle(batch)
+      if (kept.length === 0) return []
+      this.unapplied.set(kept, weight)
+      this.unappliedCount += weight
+      return [kept]
+    })
+  }
+
   /** Notes that the batch is applied or refused, or that its term has ended. Safe to repeat. */
   settle(batch: ReadonlyArray<W>): void {
     this.unappliedCount -= this.unapplied.get(batch) ?? 0

@@ -279,7 +279,11 @@ export class Driver {
   private propose(proposal: Proposal, resume: AppendResume): void {
     const rejection = this.rejectionOf(proposal)
     if (rejection !== undefined) return resume(Effect.fail(rejection))
-    this.appendProposal(proposal, resume)
+    const entries = proposal.onTurn?.()
+    if (entries === undefined) return this.appendProposal(proposal, resume)
+    const [first, ...following] = entries
+    if (first === undefined) return resume(Effect.fail(this.leadership.notLeader()))
+    this.appendProposal({ ...proposal, ...first, following }, resume)
   }
 
   private appendProposal(proposal: Proposal, resume: AppendResume): void {

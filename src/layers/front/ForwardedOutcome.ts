@@ -24,7 +24,7 @@ import type { Ask, AskFailure, MemberConnection } from "../../services/front/Mem
 /**
  * The error for a request that was never sent, or that reached a node other than the leader. A retry is safe.
  */
-const noLeader = new NotLeader({ leader: undefined })
+export const noLeader: NotLeader = new NotLeader({ leader: undefined })
 
 type ForwardingFailure = AskFailure | NodeStopped | NotLeader
 
@@ -51,7 +51,7 @@ export const ofCall = (leader: MemberId, answer: KvFrame.Answer): KvFrame.Answer
   isForwardingFailure(answer) ? translate(leader, answer) : answer
 
 const isForwardingFailure = (failure: unknown): failure is ForwardingFailure =>
-  failure instanceof NotLeader ||
+  (failure instanceof NotLeader && !FailureMeaning.isLate(failure)) ||
   failure instanceof EndpointUnknown ||
   failure instanceof EndpointUnreachable ||
   failure instanceof ConnectionLost ||

@@ -7,14 +7,19 @@
  * Proof: `test/layers/front/Forwarding.test.ts`, `WaitingCost.test.ts`.
  */
 import * as Effect from "effect/Effect"
+import * as RpcClient from "effect/rpc/RpcClient"
 import type { RpcClientError } from "effect/rpc/RpcClientError"
+import * as TimeoutHeader from "../../domain/api/TimeoutHeader.ts"
 import { LeaderLost, NotLeader } from "../../domain/engine/Errors.ts"
 import type { AccessDenied } from "../../domain/grants/Errors.ts"
 import type { MemberId } from "../../domain/Ids.ts"
 import { ForwardedRequest } from "../../services/front/ForwardedRequest.ts"
-import { type Member, MemberConnection } from "../../services/front/MemberConnection.ts"
+import { type Ask, MemberConnection } from "../../services/front/MemberConnection.ts"
 import { briefOf, NodeStatus, unreadyOf } from "../../services/node/NodeStatus.ts"
 import { stillAllowed } from "../../services/rpc/RequestCaller.ts"
+import * as MonotonicClock from "../runtime/MonotonicClock.ts"
+import * as RunningClock from "../runtime/RunningClock.ts"
+import * as WriteDeadline from "../runtime/WriteDeadline.ts"
 import * as ForwardedOutcome from "./ForwardedOutcome.ts"
 
 /** Whether the error is a `NotLeader` that includes the id of the leader. */
@@ -43,58 +48,75 @@ const pollMillis = 250
 const deposedMillisMax = 500
 
 /**
- * Limits the wait for the answer to a forwarded request. Fails with `LeaderLost` after `boundMillis`, or soon
- * after another member has become the leader. If the old leader is cut off, no error arrives from it, so the
- * election of a new leader is the first sign that no answer will come.
+ * Waits until no answer can be expected, and returns the reason: `boundMillis` has passed, or another member
+ * has been the leader for a moment. If the old leader is cut off, no error arrives from it, so the election
+ * of a new leader is the first sign that no answer will come.
  */
-const failWhenLost = Effect.fnUntraced(function* (
+const untilLost = Effect.fnUntraced(function* (
   node: NodeStatus["Service"],
   leader: MemberId,
   boundMillis: number
 ) {
+  const now = yield* RunningClock.now
+  const endMillis = now() + boundMillis
   let deposedMillis = 0
-  for (let waitedMillis = 0; waitedMillis < boundMillis; waitedMillis += pollMillis) {
-    yield* Effect.sleep(Math.min(pollMillis, boundMillis - waitedMillis))
+  for (
+    let millis = boundMillis;
+    millis > 0;
+    millis = MonotonicClock.remainingMillis(endMillis, now())
+  ) {
+    yield* Effect.sleep(Math.min(pollMillis, millis))
     const successor = briefOf(node).leader
     const isDeposed = successor !== undefined && successor !== leader
     deposedMillis = isDeposed ? deposedMillis + pollMillis : 0
-    if (deposedMillis > deposedMillisMax) {
-      return yield* new LeaderLost({ leader, cause: `member ${successor} is the leader now` })
-    }
+    if (deposedMillis > deposedMillisMax) return `member ${successor} is the leader now`
   }
-  return yield* new LeaderLost({ leader, cause: `no answer within ${boundMillis} ms` })
+  return `no answer within ${Math.round(boundMillis)} ms`
 })
 
 /**
  * Builds a function that tries a request on this node, and forwards the request if another node is the
- * leader. `boundMillis` is the longest wait for the leader's answer. The leader also has its own time-outs.
+ * leader. The wait for the leader's answer ends at a write's deadline, or else after `boundMillis`.
  */
 export const make = Effect.fnUntraced(function* (boundMillis: number) {
   const connection = yield* MemberConnection
   const node = yield* NodeStatus
   const unlessRemoved = yield* makeUnlessRemoved
+  const forward = <A, F>(
+    leader: MemberId,
+    atLeader: Ask<A, F>,
+    deadline: WriteDeadline.WriteDeadline | undefined
+  ) => {
+    let isSent = false
+    const send: Ask<A, F | NotLeader> = (member) => {
+      const millis =
+        deadline &&
+        deadline.remainingMillis() - TimeoutHeader.travelMillisOf(deadline.timeoutMillis)
+      if (millis !== undefined && millis < 1) return Effect.fail(ForwardedOutcome.noLeader)
+      isSent = true
+      if (millis === undefined) return atLeader(member)
+      return RpcClient.withHeaders(atLeader(member), { [TimeoutHeader.name]: millis.toFixed(0) })
+    }
+    const lost = untilLost(node, leader, deadline?.remainingMillis() ?? boundMillis)
+    return Effect.raceFirst(
+      ForwardedOutcome.ask(connection, leader, send),
+      Effect.flatMap(lost, (cause) =>
+        Effect.fail(isSent ? new LeaderLost({ leader, cause }) : ForwardedOutcome.noLeader)
+      )
+    )
+  }
   return <A, E, F>(
     here: Effect.Effect<A, E>,
-    atLeader: (leader: Member) => Effect.Effect<A, F | RpcClientError>
-  ): Effect.Effect<A, E | Exclude<F, RpcClientError | AccessDenied> | LeaderLost | NotLeader> =>
-    Effect.catch(
-      Effect.andThen(Effect.flatten(stillAllowed), unlessRemoved(here)),
-      (
-        refusal
-      ): Effect.Effect<
-        A,
-        E | Exclude<F, RpcClientError | AccessDenied> | LeaderLost | NotLeader
-      > => {
-        if (!isElsewhere(refusal)) return Effect.fail(refusal)
-        const leader = refusal.leader as MemberId
-        return Effect.flatMap(ForwardedRequest, (isForwarded) =>
-          isForwarded
-            ? Effect.fail(refusal)
-            : Effect.raceFirst(
-                ForwardedOutcome.ask(connection, leader, atLeader),
-                failWhenLost(node, leader, boundMillis)
-              )
-        )
-      }
+    atLeader: Ask<A, F>
+  ): Effect.Effect<A, E | Failure<F>> =>
+    Effect.catch(Effect.andThen(Effect.flatten(stillAllowed), unlessRemoved(here)), (refusal) =>
+      Effect.withFiber(
+        (fiber): Effect.Effect<A, E | Failure<F>> =>
+          isElsewhere(refusal) && !fiber.getRef(ForwardedRequest)
+            ? forward(refusal.leader as MemberId, atLeader, fiber.getRef(WriteDeadline.Current))
+            : Effect.fail(refusal)
+      )
     )
 })
+
+type Failure<F> = Exclude<F, RpcClientError | AccessDenied> | LeaderLost | NotLeader

@@ -18,6 +18,7 @@ import type { LeaderLost, NotLeader } from "../../domain/engine/Errors.ts"
 import type { AccessDenied } from "../../domain/grants/Errors.ts"
 import type { Member } from "../../services/front/MemberConnection.ts"
 import { NodeConfig, type NodeSettings } from "../../services/node/NodeConfig.ts"
+import * as WriteDeadline from "../runtime/WriteDeadline.ts"
 import * as Forwarding from "./Forwarding.ts"
 import * as RetryPolicies from "./RetryPolicies.ts"
 
@@ -43,6 +44,7 @@ const answerMillisMax = (settings: NodeSettings): Readonly<Record<Takes, number>
   // configuration, the capability check, a writer registration, and the change itself.
   const change = 5 * proposalTimeoutMillis + capabilityTimeoutMillis
   return {
+    write: proposalTimeoutMillis,
     // The leader waits for the `AdminLock` lock, and then for the proposal.
     proposal: 2 * proposalTimeoutMillis,
     change,
@@ -68,6 +70,7 @@ export const make = Effect.gen(function* () {
   const unlessRemoved = yield* Forwarding.makeUnlessRemoved
   const millis = answerMillisMax(yield* NodeConfig)
   const orAtLeader = {
+    write: yield* Forwarding.make(millis.write),
     proposal: yield* Forwarding.make(millis.proposal),
     change: yield* Forwarding.make(millis.change),
     admission: yield* Forwarding.make(millis.admission),
@@ -104,7 +107,10 @@ export const make = Effect.gen(function* () {
         Effect.map(send(leader, tag, payload), (answer) =>
           decode === undefined ? (answer as A) : decode(answer)
         )
-      return waits[waitsFor](orAtLeader[takes](here, atLeader)) as Effect.Effect<A, Failure<T, E>>
+      const request = waits[waitsFor](orAtLeader[takes](here, atLeader))
+      return (
+        takes === "write" ? WriteDeadline.within(millis.write, request) : request
+      ) as Effect.Effect<A, Failure<T, E>>
     }
   }
 })

@@ -10,6 +10,7 @@ import * as Semaphore from "effect/Semaphore"
 import type { Command } from "../../domain/kv/Command.ts"
 import { FreeSpace } from "../../services/storage/FreeSpace.ts"
 import { StateStore } from "../../services/storage/StateStore.ts"
+import * as WriteDeadline from "../runtime/WriteDeadline.ts"
 
 /** The most keys that are deleted between two flushes. */
 export const keysMax = 1_024
@@ -40,10 +41,21 @@ export const make: Effect.Effect<DeletePace, never, FreeSpace | StateStore> = Ef
     const { isLow } = yield* FreeSpace
     const { flush } = yield* StateStore
     const keys = Semaphore.makeUnsafe(keysMax)
+    const turnOf = (keyCount: number) =>
+      Effect.acquireRelease(keys.take(keyCount), () => keys.release(keyCount), {
+        interruptible: true
+      })
+    // The engine reports a failed flush.
+    const flushed = Effect.ignore(WriteDeadline.limit(flush))
     const run: DeletePace["run"] = (keyCount, write) =>
       keyCount > 0 && isLow()
-        ? // The engine reports a failed flush.
-          keys.withPermits(keyCount)(Effect.tap(write, Effect.ignore(flush)))
+        ? Effect.scoped(
+            Effect.andThen(
+              // A write that has waited until its deadline goes on, and fails as not proposed.
+              Effect.ignore(WriteDeadline.limit(turnOf(keyCount))),
+              Effect.tap(write, flushed)
+            )
+          )
         : write
     const runAll: DeletePace["runAll"] = (writes, write) => {
       const largest = writes.reduce((count, { command }) => Math.max(count, keyCountOf(command)), 0)

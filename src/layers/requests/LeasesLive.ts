@@ -34,6 +34,7 @@ import { RequestCaller } from "../../services/rpc/RequestCaller.ts"
 import { StateStore } from "../../services/storage/StateStore.ts"
 import * as MonotonicClock from "../runtime/MonotonicClock.ts"
 import * as Periodic from "../runtime/Periodic.ts"
+import * as WriteDeadline from "../runtime/WriteDeadline.ts"
 import * as DeletePace from "./DeletePace.ts"
 import * as LeaseTimesRecorded from "./LeaseTimesRecorded.ts"
 import * as WatchLevelGuard from "./WatchLevelGuard.ts"
@@ -91,7 +92,7 @@ const make = Effect.gen(function* () {
     keepAlive: Effect.fnUntraced(function* (leaseId) {
       const term = yield* leading
       const calledAt = times.look(nowMillis())
-      yield* engine.readIndex
+      yield* WriteDeadline.limit(engine.readIndex)
       // Fail if this node lost leadership meanwhile, because the new leader runs its own timer for the lease.
       if ((yield* leading) !== term) return yield* new NotLeader({ leader: undefined })
       const { ttlMillis } = yield* keep(leaseId, calledAt)
@@ -164,7 +165,7 @@ const makeTimes = Effect.gen(function* () {
       // Do not renew an expired lease, because the entry that ends it may already be proposed.
       if (lease === undefined || times.isOver(leaseId)) return yield* new LeaseUnknown({ leaseId })
       if (times.keep(lease, fromMillis)) return lease
-      yield* records.full(leaseId)
+      yield* WriteDeadline.limit(records.full(leaseId))
       // Fail if the term has changed. Another leader may meanwhile have reduced the lease's remaining time.
       if ((yield* leading) !== term) return yield* new NotLeader({ leader: undefined })
     }

@@ -23,11 +23,14 @@ import { AuthMiddleware } from "../../domain/api/AccessApi.ts"
 import { mayBeBehindFiberId, mayBeBehindMessage } from "../../domain/api/Errors.ts"
 import * as ForwardedHeader from "../../domain/api/ForwardedHeader.ts"
 import * as Operations from "../../domain/api/Operations.ts"
+import * as TimeoutHeader from "../../domain/api/TimeoutHeader.ts"
 import { NotLeader } from "../../domain/engine/Errors.ts"
 import { AccessDenied } from "../../domain/grants/Errors.ts"
 import { AccessAdmin } from "../../services/administration/AccessAdmin.ts"
+import { NodeConfig } from "../../services/node/NodeConfig.ts"
 import { RequestCaller } from "../../services/rpc/RequestCaller.ts"
 import { Telemetry } from "../../services/telemetry/Telemetry.ts"
+import * as WriteDeadline from "../runtime/WriteDeadline.ts"
 import * as OpenRequests from "../socket/OpenRequests.ts"
 import { AccessLog } from "./AccessLog.ts"
 import * as AdminEventFields from "./AdminEventFields.ts"
@@ -62,6 +65,7 @@ const make = Effect.gen(function* () {
   const { current, isClosed } = yield* AccessAdmin
   const gate = yield* UnknownClients.make
   const { report } = yield* Telemetry
+  const { proposalTimeoutMillis } = yield* NodeConfig
   const countRequest = yield* makeInFlightLimit
   const logDenial = yield* DeniedRequests.make
   const withAccessLog = yield* AccessLog
@@ -133,11 +137,15 @@ const make = Effect.gen(function* () {
           : Effect.die(counted)
       }
       fiber.addObserver(counted)
-      return gate(
+      const response = gate(
         caller,
         () => serve(handler, incoming, isFromMember),
         () => sendElsewhere(rpc, ForwardedHeader.name in headers)
       )
+      if (Operations.find(request)?.takes !== "write") return response
+      const timeoutMillis = TimeoutHeader.decode(headers[TimeoutHeader.name], proposalTimeoutMillis)
+      const deadline = WriteDeadline.ofRemote(fiber, timeoutMillis)
+      return Effect.provideService(response, WriteDeadline.Current, deadline)
     })
   )
 })
@@ -181,5 +189,8 @@ const makeServeFrame = Effect.fnUntraced(function* (logDenial: LogDenial) {
     })
 })
 
-export const layer: Layer.Layer<AuthMiddleware, never, AccessAdmin | ClientQuotas | Telemetry> =
-  Layer.effect(AuthMiddleware, make)
+export const layer: Layer.Layer<
+  AuthMiddleware,
+  never,
+  AccessAdmin | ClientQuotas | NodeConfig | Telemetry
+> = Layer.effect(AuthMiddleware, make)

@@ -16,6 +16,7 @@ import { NodeConfig } from "../../services/node/NodeConfig.ts"
 import { Telemetry } from "../../services/telemetry/Telemetry.ts"
 import * as Periodic from "../runtime/Periodic.ts"
 import * as RunningClock from "../runtime/RunningClock.ts"
+import * as IdleTimeout from "../socket/IdleTimeout.ts"
 import { SocketWriter } from "../socket/Writer.ts"
 import { ClientQuotas } from "./ClientQuotas.ts"
 import { ConnectionQuotas } from "./ConnectionQuotas.ts"
@@ -26,6 +27,9 @@ import { NodeBudgets } from "./ResponseBudget.ts"
  * does not block the others.
  */
 export type ListenerKind = "client" | "member" | "operator"
+
+/** A member sends a ping every second. */
+const memberSilenceMillisMin = 5_000
 
 /** A connection and the time of its last activity. Mutable. */
 class ClientConnection {
@@ -106,7 +110,8 @@ export class ClientConnections extends Context.Service<
 
 const make = Effect.gen(function* () {
   const settings = yield* NodeConfig
-  const { clientConnectionsMax, clientSilenceMillis, clientStallMillis } = settings
+  const { clientConnectionsMax, clientSilenceMillis, clientStallMillis, proposalTimeoutMillis } =
+    settings
   const { counters, depths, report } = yield* Telemetry
   const nowMillis = yield* RunningClock.now
   const clientShares = yield* ClientQuotas
@@ -144,6 +149,16 @@ const make = Effect.gen(function* () {
       else if (connection.silentMillis(now) >= clientSilenceMillis) hangUp(socket, "silent")
     }
   }
+  /** A cut link would otherwise deliver a forwarded write long after the time-out of its sender. */
+  const closeWhenSilent = (connection: ClientConnection) =>
+    Effect.map(
+      // The node may stop reading while a response waits.
+      IdleTimeout.of(
+        () => (connection.waitsSince === undefined ? connection.socket.bytesRead : undefined),
+        Math.max(proposalTimeoutMillis, memberSilenceMillisMin)
+      ),
+      () => hangUp(connection.socket, "silent")
+    )
   // With this interval, a time-out is noticed at most 25% late.
   const checkMillis = Math.min(clientSilenceMillis, clientStallMillis) / 4
   yield* Periodic.every("idle connections", checkMillis, Effect.sync(closeInactive))
@@ -171,7 +186,12 @@ const make = Effect.gen(function* () {
           else counts[door] -= 1
           connection.endSoon()
         })
-        return Effect.asVoid(Effect.ensuring(serve(connection.writes), release))
+        const serving = serve(connection.writes)
+        const watched =
+          door === "member"
+            ? Effect.andThen(Effect.forkChild(closeWhenSilent(connection)), serving)
+            : serving
+        return Effect.asVoid(Effect.ensuring(watched, release))
       }),
     identified: (socket, caller, serve) =>
       Effect.suspend(() => {

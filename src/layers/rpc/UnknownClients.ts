@@ -9,6 +9,7 @@ import * as Effect from "effect/Effect"
 import type { Caller } from "../../domain/access/Caller.ts"
 import { grantOf } from "../../domain/grants/Access.ts"
 import { AccessAdmin } from "../../services/administration/AccessAdmin.ts"
+import * as WriteDeadline from "../runtime/WriteDeadline.ts"
 
 /**
  * Continues with `authorize` once this node's grants can decide about the caller, and otherwise with
@@ -31,7 +32,7 @@ export function gateOf({ confirmed, current }: Grants): Gate {
     caller._tag === "Client" && grantOf(current(), caller.pin) === undefined
   return (caller, authorize, sendElsewhere) =>
     isUnknown(caller)
-      ? Effect.flatMap(Effect.isSuccess(confirmed), (isConfirmed) =>
+      ? Effect.flatMap(Effect.isSuccess(WriteDeadline.limit(confirmed)), (isConfirmed) =>
           isConfirmed || !isUnknown(caller) ? authorize() : sendElsewhere()
         )
       : authorize()

@@ -18,6 +18,12 @@ export class RequestRoom implements Room {
     this.connection = connection
   }
 
+  takeNow(bytes: number, caller?: Pin): boolean {
+    const isTaken = this.budget.takeNow(this.connection, bytes, caller)
+    if (isTaken) this.bytes += bytes
+    return isTaken
+  }
+
   take(bytes: number, caller?: Pin): Effect.Effect<void> {
     return Effect.callback((resume) => {
       const granted = (next: Effect.Effect<void> = this.afterWait) => {

@@ -1,7 +1,7 @@
 /**
- * One time-out for many calls, each on its caller's `RunningClock`. All calls may wait equally long, so the
- * oldest is due first, and one timer serves all calls on a clock. A call that ends in time usually neither
- * sets nor clears a timer, which would be much of the cost of a put or a get.
+ * One time-out for many calls, each on its caller's `RunningClock`. The oldest call is usually due first,
+ * so one timer serves all calls on a clock. A call that ends in time then neither sets nor clears a timer,
+ * which would be much of the cost of a put or a get. A call that is due before an older one sets a timer.
  *
  * Proof: `test/layers/runtime/SharedTimeout.test.ts`.
  */
@@ -15,7 +15,8 @@ import * as RunningClock from "./RunningClock.ts"
 /** Runs `effect`. If it takes too long, interrupts it, waits for its end, and runs `orElse`. */
 export type SharedTimeout = <A, E, B, F>(
   effect: Effect.Effect<A, E>,
-  orElse: () => Effect.Effect<B, F>
+  orElse: () => Effect.Effect<B, F>,
+  callMillis?: number
 ) => Effect.Effect<A | B, E | F>
 
 /** The deadline of each waiting call, the oldest first. */
@@ -24,9 +25,16 @@ type Deadlines = Map<Fiber.Fiber<unknown, unknown>, number>
 interface Timer {
   readonly deadlines: Deadlines
   readonly fiber: Fiber.Fiber<void>
+  latestDeadline: number
 }
 
-/** Calls still time out after the scope has closed, but a timer then ends with the last of them. */
+/** Timers are no more precise than this. */
+const toleranceMillis = 1
+
+/**
+ * `millis` is the default of `callMillis`. Calls still time out after the scope has closed, but a timer then
+ * ends with the last of them.
+ */
 export const make = Effect.fnUntraced(function* (
   millis: number
 ): Effect.fn.Return<SharedTimeout, never, Scope.Scope> {
@@ -35,7 +43,7 @@ export const make = Effect.fnUntraced(function* (
   const timers = new Map<Clock.Clock, Timer>()
   let isClosed = false
 
-  const startTimer = (clock: Clock.Clock): Timer => {
+  const startTimer = (clock: Clock.Clock, firstMillis: number): Timer => {
     const deadlines: Deadlines = new Map()
     const expireAfter = (sleepMillis: number): Effect.Effect<void> =>
       Effect.flatMap(clock.sleep(Duration.millis(sleepMillis)), () => {
@@ -50,7 +58,7 @@ export const make = Effect.fnUntraced(function* (
         timers.delete(clock)
         return Effect.void
       })
-    const timer = { deadlines, fiber: runFork(expireAfter(millis)) }
+    const timer = { deadlines, fiber: runFork(expireAfter(firstMillis)), latestDeadline: 0 }
     timers.set(clock, timer)
     return timer
   }
@@ -68,13 +76,23 @@ export const make = Effect.fnUntraced(function* (
     })
   )
 
-  return <A, E, B, F>(effect: Effect.Effect<A, E>, orElse: () => Effect.Effect<B, F>) =>
-    Effect.withFiber((caller) =>
-      Effect.callback<A | B, E | F>((resume) => {
+  return <A, E, B, F>(
+    effect: Effect.Effect<A, E>,
+    orElse: () => Effect.Effect<B, F>,
+    callMillis = millis
+  ) =>
+    Effect.withFiber((caller) => {
+      const clock = caller.getRef(Clock.Clock)
+      const deadline = RunningClock.nowMillisUnsafe(clock) + callMillis
+      const isOutOfOrder = deadline < (timers.get(clock)?.latestDeadline ?? 0) - toleranceMillis
+      if (isOutOfOrder || callMillis < 1)
+        return RunningClock.timeoutOrElse(effect, { duration: callMillis, orElse })
+      return Effect.callback<A | B, E | F>((resume) => {
         const call = Effect.runForkWith(caller.context)(effect)
-        const clock = caller.getRef(Clock.Clock)
-        const { deadlines } = timers.get(clock) ?? startTimer(clock)
-        deadlines.set(call, RunningClock.nowMillisUnsafe(clock) + millis)
+        const timer = timers.get(clock) ?? startTimer(clock, callMillis)
+        const { deadlines } = timer
+        deadlines.set(call, deadline)
+        timer.latestDeadline = Math.max(timer.latestDeadline, deadline)
         call.addObserver((exit) => {
           if (!deadlines.delete(call)) return resume(Effect.suspend(orElse))
           if (isClosed) stopUnusedTimers()
@@ -82,5 +100,5 @@ export const make = Effect.fnUntraced(function* (
         })
         return Fiber.interrupt(call)
       })
-    )
+    })
 })

@@ -48,6 +48,12 @@ export interface Proposal extends ProposedEntry {
    * entries of a proposal, or none. A cutover marker must be proposed alone.
    */
   readonly following?: ReadonlyArray<ProposedEntry> | undefined
+  /**
+   * Runs when the engine takes the proposal from its inbox, where a stalled disk can have kept it for long.
+   * Returns the entries to append instead, or `undefined` to append these. Without entries, the proposal
+   * fails with `NotLeader`.
+   */
+  readonly onTurn?: (() => ReadonlyArray<ProposedEntry> | undefined) | undefined
 }
 
 /** Whether the engine accepts proposals, and in which term (SPEC §13). */

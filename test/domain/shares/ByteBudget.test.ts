@@ -80,6 +80,26 @@ describe("the memory budget for responses to clients", () => {
     expect(takers.granted).toEqual(["0", "1", "next"])
   })
 
+  it("does not let a client's small requests overtake its large request, and still serves other clients", () => {
+    const budget = new ByteBudget({ connection: 10, node: 40 })
+    const granted: Array<string> = []
+    const take = (name: string, bytes: number, client = "aa") => {
+      const connection = new ConnectionBudget(client.repeat(32) as Pin)
+      const reservation = { bytes, granted: () => void granted.push(name) }
+      if (budget.take(connection, reservation)) reservation.granted()
+      return () => budget.giveBack(connection, bytes)
+    }
+    const first = [1, 2, 3, 4, 5].map(() => take("first", 2))
+    take("large", 4)
+    first[0]!()
+    take("small", 2)
+    take("other client", 2, "bb")
+    expect(granted.slice(5)).toEqual(["other client"])
+    first[1]!()
+    first[2]!()
+    expect(granted.slice(6)).toEqual(["large", "small"])
+  })
+
   it("makes a client wait once its connections together have used up its share, and still serves other clients", () => {
     const budget = new ByteBudget({ connection: 10, node: 80 })
     const [own, other] = ["aa".repeat(32) as Pin, "bb".repeat(32) as Pin]

@@ -55,12 +55,18 @@ describe("a forwarded request", () => {
       Effect.gen(function* () {
         const { done, script } = acceptingLeader(stranger)
         const taken = yield* serve(script)
-        const follower = yield* serve(
-          following(() => taken),
-          { proposalTimeoutMillis: 100 }
-        )
-        const client = yield* PlainClient.connect(follower)
-        assert.deepStrictEqual(yield* Effect.flip(client.put("k", "v")), nobody)
+        const connectToFollower = (proposalTimeoutMillis: number) =>
+          Effect.flatMap(
+            serve(
+              following(() => taken),
+              { proposalTimeoutMillis }
+            ),
+            PlainClient.connect
+          )
+        // A write's time-out also limits its last attempt, which needs time for the stranger's refusal.
+        const writer = yield* connectToFollower(2_500)
+        assert.deepStrictEqual(yield* Effect.flip(writer.put("k", "v")), nobody)
+        const client = yield* connectToFollower(250)
         assert.deepStrictEqual(yield* Effect.flip(client.enableStorageEnvelope), nobody)
         const rotating = client.rotateDek({ purpose: "raft" })
         assert.deepStrictEqual(yield* Effect.flip(rotating), nobody)

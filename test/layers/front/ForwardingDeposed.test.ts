@@ -15,7 +15,7 @@ it.effect(
   () => {
     let leader: number | undefined = 1
     const parts = Layer.mergeAll(
-      Layer.succeed(MemberConnection, { ask: () => Effect.never }),
+      Layer.succeed(MemberConnection, { ask: (_member, request) => request({} as never) as never }),
       Layer.succeed(NodeStatus, { read: () => ({ leader }) } as unknown as NodeStatus["Service"])
     )
     return Effect.gen(function* () {

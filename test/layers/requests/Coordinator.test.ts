@@ -373,7 +373,7 @@ describe("when a caller stops waiting for its proposal (SPEC §9)", () => {
       yield* TestClock.adjust(30)
       const second = yield* start(Effect.flip(propose("b")))
       yield* TestClock.adjust(50)
-      expect(yield* Fiber.join(second)).toMatchObject({ _tag: "ProposalTimedOut" })
+      expect(yield* Fiber.join(second)).toMatchObject({ _tag: "NotLeader", isLate: true })
       expect(yield* inflightCount).toBe(1)
       one.appended()
       yield* settled

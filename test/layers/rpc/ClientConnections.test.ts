@@ -1,14 +1,19 @@
 /** Useless client connections are closed, counted and reported. Uses real sockets. */
+import { Socket } from "node:net"
 import { assert, describe, it } from "@effect/vitest"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as SocketServer from "effect/socket/SocketServer"
+import * as TestClock from "effect/testing/TestClock"
 import * as PlainClient from "../../../scripts/processes/PlainClient.ts"
 import type { GroupId, NodeName } from "../../../src/domain/Ids.ts"
 import * as Limits from "../../../src/domain/Limits.ts"
 import * as NodeFront from "../../../src/layers/front/NodeFront.ts"
 import * as NodeConfigLive from "../../../src/layers/node/NodeConfigLive.ts"
+import * as ClientConnections from "../../../src/layers/rpc/ClientConnections.ts"
+import * as ClientQuotas from "../../../src/layers/rpc/ClientQuotas.ts"
+import * as ResponseBudget from "../../../src/layers/rpc/ResponseBudget.ts"
 import * as RpcServerSocket from "../../../src/layers/rpc/ServerSocket.ts"
 import * as TelemetryLive from "../../../src/layers/telemetry/TelemetryLive.ts"
 import type { NodeSettings } from "../../../src/services/node/NodeConfig.ts"
@@ -104,3 +109,25 @@ describe("a client", () => {
       })
   )
 })
+
+it.effect("a member's connection is closed before it has been silent for a write's time-out", () =>
+  Effect.gen(function* () {
+    const { accept } = yield* ClientConnections.ClientConnections
+    const [member, client] = [new Socket(), new Socket()]
+    yield* Effect.forkChild(accept(member, "member", () => Effect.never))
+    yield* Effect.forkChild(accept(client, "client", () => Effect.never))
+    yield* TestClock.adjust(7_000)
+    assert.isFalse(member.destroyed)
+    yield* TestClock.adjust(3_000)
+    assert.deepStrictEqual([member.destroyed, client.destroyed], [true, false])
+  }).pipe(
+    Effect.provide(
+      ClientConnections.layer.pipe(
+        Layer.provide([ClientQuotas.layer, ResponseBudget.layer]),
+        Layer.provide(
+          Stub.layer({ script: { beforeWrite: Effect.void }, proposalTimeoutMillis: 10_000 })
+        )
+      )
+    )
+  )
+)

@@ -56,6 +56,23 @@ describe("a shared time-out", () => {
     })
   )
 
+  it.effect(
+    "ends a call that has its own limit at that limit, whatever the limits of earlier calls",
+    () =>
+      Effect.gen(function* () {
+        const timeoutOrElse = yield* SharedTimeout.make(100)
+        const limits = [40, 100, 0, 20, 99, 300, 100]
+        const fibers = yield* Effect.forEach(limits, (millis, at) =>
+          Effect.sleep(5 * at).pipe(
+            Effect.andThen(timeoutOrElse(Effect.never, () => Clock.currentTimeMillis, millis)),
+            start
+          )
+        )
+        yield* TestClock.adjust(1_000)
+        expect(yield* Fiber.joinAll(fibers)).toEqual(limits.map((millis, at) => 5 * at + millis))
+      })
+  )
+
   it.effect("sets one timer for calls that end in time, and passes their failures on", () =>
     Effect.gen(function* () {
       const { timeoutOrElse, timers } = yield* counted

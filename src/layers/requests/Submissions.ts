@@ -1,0 +1,132 @@
+/**
+ * The caller's side of the coordinator: queues user requests, and waits for their answers until the write's
+ * deadline (SPEC §9).
+ *
+ * A request that times out before the engine has appended it is withdrawn, and fails as "not applied".
+ * Proof: `test/layers/requests/Coordinator.test.ts`, `test/layers/front/WriteDeadline.test.ts`.
+ */
+import * as Effect from "effect/Effect"
+import * as Result from "effect/Result"
+import { ProposalTimedOut } from "../../domain/engine/Errors.ts"
+import type { GroupCommit } from "../../domain/engine/GroupCommit.ts"
+import { invariant } from "../../domain/Invariant.ts"
+import { NodeConfig } from "../../services/node/NodeConfig.ts"
+import type { ProposeFailure } from "../../services/requests/Coordinator.ts"
+import { Telemetry } from "../../services/telemetry/Telemetry.ts"
+import type { SharedTimeout } from "../runtime/SharedTimeout.ts"
+import * as WriteDeadline from "../runtime/WriteDeadline.ts"
+import type * as ProposalIntake from "./ProposalIntake.ts"
+import type { AdmittedRequest, Answer, Answered, Submission } from "./ProposalIntake.ts"
+import { currentContext, type SlowRequests } from "./SlowRequests.ts"
+
+type Intake = Effect.Success<ReturnType<typeof ProposalIntake.make>>
+
+export interface Parts extends Pick<Intake, "admit" | "leave"> {
+  readonly group: GroupCommit<AdmittedRequest>
+  readonly wake: () => void
+  readonly wakeForFrame: () => void
+  readonly slow: SlowRequests
+  readonly timeoutOrElse: SharedTimeout
+}
+
+export interface Submissions {
+  readonly propose: (submission: Submission) => Effect.Effect<Answer, ProposeFailure>
+  /** Queues all requests at once, and returns when every request has its answer. */
+  readonly proposeAll: (all: ReadonlyArray<Submission>) => Effect.Effect<ReadonlyArray<Answered>>
+}
+
+export const make = Effect.fnUntraced(function* (
+  parts: Parts
+): Effect.fn.Return<Submissions, never, NodeConfig | Telemetry> {
+  const { admit, group, leave, slow, timeoutOrElse } = parts
+  const { counters } = yield* Telemetry
+  const { proposalTimeoutMillis } = yield* NodeConfig
+  /** Queues a request, or answers it at once if it is refused. */
+  const take = (
+    submission: Submission,
+    caller: Pick<AdmittedRequest, "context" | "deadline" | "resume" | "startedAt">
+  ): AdmittedRequest | undefined => {
+    const { context, deadline, resume, startedAt } = caller
+    const term = admit(submission)
+    if (typeof term !== "number") {
+      counters.refused(term._tag)
+      resume(Result.fail(term))
+      return undefined
+    }
+    const queued: AdmittedRequest = {
+      ...submission,
+      term,
+      resume,
+      deadline,
+      stage: "waiting",
+      startedAt,
+      context,
+      timeline: undefined,
+      isAbandoned: false
+    }
+    group.add(queued)
+    return queued
+  }
+  /** Runs when the caller stops waiting. A request that is in a batch leaves at the engine's turn. */
+  const withdraw = (queued: AdmittedRequest | undefined) => {
+    if (queued === undefined) return
+    slow.abandoned(queued)
+    if (queued.stage === "waiting") queued.stage = "withdrawn"
+    if (!group.withdraw(queued)) return
+    counters.proposals.withdrawn += 1
+    leave([queued])
+  }
+  const submit = (all: ReadonlyArray<Submission>, wake: () => void) =>
+    Effect.withFiber((fiber): Effect.Effect<ReadonlyArray<Answered>> => {
+      all.forEach(requireEncodable)
+      const deadline = WriteDeadline.of(fiber, proposalTimeoutMillis)
+      const answers: Array<Answered | undefined> = all.map(() => undefined)
+      let queued: ReadonlyArray<AdmittedRequest | undefined> = []
+      const wait = Effect.callback<ReadonlyArray<Answered>>((end) => {
+        let remainingCount = all.length
+        const startedAt = slow.arrivalMillis()
+        queued = all.map((submission, position) => {
+          const resume = (answer: Answered) => {
+            answers[position] = answer
+            if (--remainingCount === 0) end(Effect.succeed(answers as Array<Answered>))
+          }
+          // Trace only the last write. It finishes last, so its tracing span covers the whole call.
+          const context = position === all.length - 1 ? currentContext() : undefined
+          return take(submission, { context, deadline, resume, startedAt })
+        })
+        // Queue all requests before waking the loop, because the loop forms a batch as soon as it wakes.
+        if (remainingCount > 0) wake()
+        return Effect.sync(() => queued.forEach(withdraw))
+      })
+      const timedOut = () => {
+        const unknown = Result.fail(new ProposalTimedOut({ timeoutMillis: deadline.timeoutMillis }))
+        const late = Result.fail(deadline.failure())
+        counters.proposalTimeouts += answers.filter((answer) => answer === undefined).length
+        return Effect.succeed(
+          answers.map((answer, at) => answer ?? (queued[at]?.stage === "appended" ? unknown : late))
+        )
+      }
+      return timeoutOrElse(wait, timedOut, deadline.remainingMillis())
+    })
+  return {
+    propose: (submission) =>
+      Effect.flatMap(submit([submission], parts.wake), ([answer]) => Effect.fromResult(answer!)),
+    proposeAll: (all) => (all.length === 0 ? Effect.succeed([]) : submit(all, parts.wakeForFrame))
+  }
+})
+
+/** Throws in the caller's fiber what encoding would throw in the coordinator's loop, and so halt the node. */
+function requireEncodable({ request, session }: Submission): void {
+  invariant(ArrayBuffer.isView(request), "a request must be bytes")
+  if (session === undefined) return
+  const { sequence, sessionId } = session
+  invariant(
+    typeof sessionId === "string" &&
+      sessionIdPattern.test(sessionId) &&
+      Number.isSafeInteger(sequence) &&
+      sequence >= 0,
+    "a session must have an id of 32 hex digits, and a whole sequence number"
+  )
+}
+
+const sessionIdPattern = /^[0-9a-f]{32}$/i
