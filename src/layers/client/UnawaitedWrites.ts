@@ -1,6 +1,6 @@
 /**
- * Tracks a client's abandoned writes until they are answered (SPEC §23). A client has several frames in
- * flight, perhaps to different nodes. So only the answer to a write shows that no later write overtakes it.
+ * Tracks a client's abandoned writes until they are answered or revoked (SPEC §23). A client has several
+ * frames in flight, perhaps to different nodes. So only a known outcome shows that nothing overtakes a write.
  *
  * Proof: `test/layers/locks/AbandonedWrites.test.ts`.
  */
