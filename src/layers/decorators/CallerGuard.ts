@@ -3,8 +3,9 @@
  *
  * A caller resumes on the stack of the code that answers it: the engine, a socket's reader, or another call.
  * Effect runs the `onExit` of `runCallback`, and every observer of a fiber, on that stack too. Many of these
- * places are inside Effect, so the guard sits on the caller's fiber instead, for the rest of its life.
- * Proof: `test/layers/decorators/CallerGuard.test.ts`.
+ * places are inside Effect, so the guard sits on the caller's fiber instead, but only while a call lasts.
+ * If a later Effect changes how it resumes a fiber, calls work without the guard.
+ * Proof: `test/layers/decorators/CallerGuard.test.ts`, `test/package/FailedJob.test.ts`.
  */
 import * as Cause from "effect/Cause"
 import * as Channel from "effect/Channel"
@@ -12,6 +13,7 @@ import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import type * as Fiber from "effect/Fiber"
 import * as Layer from "effect/Layer"
+import * as Scope from "effect/Scope"
 import * as Stream from "effect/Stream"
 import { ClusterAdmin } from "../../services/administration/ClusterAdmin.ts"
 import { Leadership } from "../../services/administration/Leadership.ts"
@@ -25,32 +27,51 @@ import { Watch } from "../../services/requests/Watch.ts"
 
 /** Effect resumes a fiber through `evaluate`, which its types omit. It throws what an observer throws. */
 interface Resumable extends Fiber.Fiber<unknown, unknown> {
-  evaluate: (this: Resumable, next: unknown) => void
+  evaluate: (this: Resumable, ...args: Array<unknown>) => unknown
 }
 
-function evaluateOrLog(this: Resumable, next: unknown): void {
+function evaluateOrLog(this: Resumable, ...args: Array<unknown>): unknown {
   try {
     const { evaluate }: Resumable = Object.getPrototypeOf(this)
-    evaluate.call(this, next)
+    return evaluate.apply(this, args)
   } catch (error) {
     const message =
       "a callback of the program has thrown an exception; other calls are not affected"
     Effect.runForkWith(this.context)(Effect.logError(message, Cause.die(error)))
+    return undefined
   }
 }
 
-/** Guards the fiber that runs `call`. That includes each fiber that it resumes when it ends. */
+/**
+ * Guards the fiber that runs `call`, until `call` ends. The fiber stays guarded until it next waits, because it
+ * still runs on the stack that answered it. That includes each fiber that it resumes meanwhile.
+ */
 export const ofEffect = <A, E, R>(call: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> =>
   Effect.withFiber((fiber) => {
     const caller = fiber as unknown as Resumable
-    caller.evaluate = evaluateOrLog
-    return call
+    const { evaluate } = caller
+    // An outer call already guards this fiber, or Effect no longer keeps the method on the prototype.
+    if (evaluate === undefined || evaluate !== Object.getPrototypeOf(fiber).evaluate) return call
+    // Set the guard inside the finalizer's region, or an early interruption would leave it behind.
+    // `Reflect.set` does not throw if the method is read-only.
+    const guarded = Effect.suspend(() => {
+      Reflect.set(caller, "evaluate", evaluateOrLog)
+      return call
+    })
+    return Effect.onExitPrimitive(guarded, () => void Reflect.set(caller, "evaluate", evaluate))
   })
 
-/** Guards each fiber that pulls from `stream`. */
+/** Guards each fiber while it opens `stream`, pulls from it, or closes it. */
 export const ofStream = <A, E, R>(stream: Stream.Stream<A, E, R>): Stream.Stream<A, E, R> =>
   Stream.fromChannel(
-    Channel.transformPull(Stream.toChannel(stream), (pull) => Effect.succeed(ofEffect(pull)))
+    Channel.fromTransform((upstream, scope) => {
+      const inner = Scope.makeUnsafe()
+      const open = Channel.toTransform(Stream.toChannel(stream))(upstream, inner)
+      return Effect.andThen(
+        Scope.addFinalizerExit(scope, (exit) => ofEffect(Scope.close(inner, exit))),
+        Effect.map(ofEffect(open), ofEffect)
+      )
+    })
   )
 
 function ofResult(result: unknown): unknown {
@@ -59,7 +80,7 @@ function ofResult(result: unknown): unknown {
 }
 
 /** Guards every effect and stream that a service holds or returns. */
-export const ofService = <Service extends object>(service: Service): Service =>
+const ofService = <Service extends object>(service: Service): Service =>
   Object.fromEntries(
     Object.entries(service).map(([name, member]) => [
       name,
