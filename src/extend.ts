@@ -20,8 +20,6 @@ export * as NodeWithParts from "./layers/node/NodeWithParts.ts"
 export * as CapabilityProof from "./domain/capability/Proof.ts"
 /** A data key (DEK). Code can encrypt with it, but printing it does not reveal its bytes. */
 export { DataKey, type DataKeyIdentity, keyBytes } from "./domain/encryption/DataKey.ts"
-/** A DEK that is encrypted (wrapped) with a `KeyEncryptionKey`, in the format that `KeystoreLive` uses. */
-export * as WrappedDek from "./domain/encryption/WrappedDek.ts"
 /** The default `Keystore`, which decrypts the DEKs with the KEK from your `KekProvider`. */
 export * as KeystoreLive from "./layers/encryption/KeystoreLive.ts"
 /** Random bytes from the operating system, which `KeystoreLive` requires. */
@@ -30,8 +28,6 @@ export { type FileKey, Keystore, type NewKey } from "./services/encryption/Keyst
 
 // ── The quiescence barrier: blocks writes during the cutover ─────────────────────────────────────
 
-/** The barrier's decisions, as pure functions of its state. */
-export * as Barrier from "./domain/cutover/Barrier.ts"
 /** The default `QuiescenceBarrier`, which keeps its state in memory. */
 export * as QuiescenceBarrierLive from "./layers/cutover/QuiescenceBarrierLive.ts"
 export { QuiescenceBarrier } from "./services/cutover/QuiescenceBarrier.ts"
@@ -44,8 +40,6 @@ export { WrapFlag, type WrapFlagCause } from "./services/cutover/WrapFlag.ts"
 
 // ── The sidecar: the replicated encryption state, as this node has applied it ────────────────────
 
-/** The state that the sidecar holds. `phase` returns the current encryption phase. */
-export * as SidecarState from "./domain/encryption/SidecarState.ts"
 /** The default `Sidecar`, which reads the encryption state from the node's applied state. */
 export * as SidecarLive from "./layers/engine/SidecarLive.ts"
 export { type AppliedEncryption, Sidecar } from "./services/engine/Sidecar.ts"

@@ -12,7 +12,7 @@ import * as PersistedQueue from "effect/persistence/PersistedQueue"
 import * as Scope from "effect/Scope"
 import { SealogPersistedQueue, SealogRunnerStorage } from "../../src/cluster.ts"
 import * as SealogClient from "../../src/layers/client/SealogClient.ts"
-import * as SealogMessageStorage from "../../src/layers/effect-cluster/SealogMessageStorage.ts"
+import * as EncodedStorage from "../../src/layers/effect-cluster/EncodedStorage.ts"
 import { KvStore } from "../../src/services/requests/KvStore.ts"
 import { describeMessageStorage } from "../contracts/MessageStorage.ts"
 import { describePersistedQueue } from "../contracts/PersistedQueue.ts"
@@ -41,7 +41,7 @@ describeMessageStorage(
   "MessageStorage, while members are killed",
   Effect.flatMap(prefixed, (prefix) =>
     Effect.flatMap(client, (context) =>
-      Effect.provideContext(SealogMessageStorage.makeEncoded({ prefix }), context)
+      Effect.provideContext(EncodedStorage.make({ prefix }), context)
     )
   )
 )

@@ -8,7 +8,7 @@ import * as DiskScan from "../../scripts/processes/DiskScan.ts"
 import { SealogPersistedQueue } from "../../src/cluster.ts"
 import * as Endpoint from "../../src/domain/Endpoint.ts"
 import * as SealogClient from "../../src/layers/client/SealogClient.ts"
-import * as SealogMessageStorage from "../../src/layers/effect-cluster/SealogMessageStorage.ts"
+import * as EncodedStorage from "../../src/layers/effect-cluster/EncodedStorage.ts"
 import { exit, request, save } from "../contracts/MessageStorage.ts"
 import * as ProcessCluster from "../support/ProcessCluster.ts"
 import { json, sealog } from "../support/ProcessSealog.ts"
@@ -24,7 +24,7 @@ it.live("the data of an Effect cluster is encrypted, and the audit covers it", (
     const admin = yield* cluster.clientOf(...names)
     yield* admin.finishUpgrade
     const client = yield* Layer.build(SealogClient.layer({ endpoints }))
-    const messages = yield* Effect.provideContext(SealogMessageStorage.makeEncoded({}), client)
+    const messages = yield* Effect.provideContext(EncodedStorage.make({}), client)
     const queues = yield* Effect.provideContext(Layer.build(SealogPersistedQueue.layer()), client)
     const store = Context.get(queues, PersistedQueue.PersistedQueueStore)
     const write = Effect.fnUntraced(function* (when: string, at: number) {

@@ -88,7 +88,7 @@ export const glossary: Rule = {
 /** A message, a comment or a file of `deploy/` may name a page by its path from the root. */
 export const namedPagesExist = (read: (path: string) => string | undefined): Rule => ({
   name: "mentioned docs pages exist",
-  appliesTo: /^(?!test\/releases\/programs-)/,
+  appliesTo: /^/,
   report: (_path, text) =>
     (text.match(/(?<![\w/])docs\/[\w/-]+\.md/g) ?? [])
       .filter((page) => read(page) === undefined)

@@ -19,7 +19,6 @@ import { ByteReader, type Decoded } from "../bytes/ByteReader.ts"
 import { ByteWriter } from "../bytes/ByteWriter.ts"
 import * as WriterIdentity from "../encryption/WriterIdentity.ts"
 import type { ClusterId, KeyId, MemberId, OpeningId, Pin } from "../Ids.ts"
-import * as Proof from "./Proof.ts"
 
 /** The evidence that a node can use one data key. */
 export interface KeyProof {
@@ -73,15 +72,17 @@ const versionBytesMax = 64
 const formatsMax = 0xff
 const proofsMax = 2
 const fixedBytes = magic.length + 1 + 8 + 16 + 8 + 1 + 4 + 16 + 3
+/** A proof is an HMAC-SHA-256. */
+const proofBytes = 32
 
 /** The maximum size of an answer. A receiver rejects anything longer. */
 export const bytesMax =
-  fixedBytes + 17 + 64 + versionBytesMax + 2 * formatsMax + proofsMax * (4 + Proof.bytes) + pinBytes
+  fixedBytes + 17 + 64 + versionBytesMax + 2 * formatsMax + proofsMax * (4 + proofBytes) + pinBytes
 
 export function encode(answer: CapabilityAnswer): Buffer {
   const { encryption, epoch, epochTakenBy, formats, member, pin, proofs, softwareVersion } = answer
   const pinLength = pin === undefined ? 0 : pinBytes
-  const listBytes = 2 * formats.size + proofs.length * (4 + Proof.bytes) + pinLength
+  const listBytes = 2 * formats.size + proofs.length * (4 + proofBytes) + pinLength
   const writer = ByteWriter.allocate(
     fixedBytes + WriterIdentity.bytesOf(answer) + softwareVersion.length + listBytes
   )
@@ -155,7 +156,7 @@ function readProofs(reader: ByteReader): ReadonlyArray<KeyProof> {
   const count = reader.within("u8", 0, proofsMax)
   for (let at = 0; at < count && !reader.isRefused; at++) {
     const keyId = reader.within("u32", (proofs.at(-1)?.keyId ?? 0) + 1, 0xffffffff) as KeyId
-    proofs.push({ keyId, proof: reader.bytes(Proof.bytes) })
+    proofs.push({ keyId, proof: reader.bytes(proofBytes) })
   }
   return proofs
 }

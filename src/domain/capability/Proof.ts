@@ -27,9 +27,6 @@ export interface Subject {
   readonly incarnation: Incarnation
 }
 
-/** The size of a proof, which is an HMAC-SHA-256. */
-export const bytes = 32
-
 const use = "sealog/capability-proof"
 
 /** Returns a proof that the caller holds `key`. The proof is valid only for this challenge and this node. */
@@ -45,5 +42,7 @@ export function prove(key: DataKey, { clusterId, incarnation, nodeName, nonce }:
 }
 
 /** Verifies a proof in constant time. */
-export const isProof = (key: DataKey, subject: Subject, proof: Uint8Array): boolean =>
-  proof.length === bytes && timingSafeEqual(prove(key, subject), proof)
+export function isProof(key: DataKey, subject: Subject, proof: Uint8Array): boolean {
+  const expected = prove(key, subject)
+  return proof.length === expected.length && timingSafeEqual(expected, proof)
+}

@@ -21,7 +21,7 @@ class Reason extends Context.Service<Reason, LockLost>()("sealog/LockLoss/Reason
  */
 export const report = Effect.fnUntraced(function* (
   name: string,
-  { fencing, lost }: Required<Held>,
+  { fencing, lost }: Held,
   isKept: Effect.Effect<boolean>
 ) {
   const taker = yield* Effect.withFiber(Effect.succeed)

@@ -6,8 +6,8 @@ import * as Logger from "effect/Logger"
 import * as Option from "effect/Option"
 import * as TestClock from "effect/testing/TestClock"
 import { ValueTooLarge } from "../../../src/domain/kv/Errors.ts"
+import * as EncodedStorage from "../../../src/layers/effect-cluster/EncodedStorage.ts"
 import { replyBytesMax } from "../../../src/layers/effect-cluster/MessagePieces.ts"
-import * as SealogMessageStorage from "../../../src/layers/effect-cluster/SealogMessageStorage.ts"
 import {
   chunk,
   exit,
@@ -28,7 +28,7 @@ const chunkPrefix = "cluster/message/chunk/"
 
 const setUp = Effect.gen(function* () {
   const node = yield* interceptedStore
-  const storage = yield* Effect.provideContext(SealogMessageStorage.makeEncoded({}), node.context)
+  const storage = yield* Effect.provideContext(EncodedStorage.make({}), node.context)
   yield* save(storage, request(1), { primaryKey: "k" })
   return { ...node, storage, replies: storage.repliesFor([idAt(1)]) }
 })

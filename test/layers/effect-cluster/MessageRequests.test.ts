@@ -6,6 +6,7 @@ import * as ShardingConfig from "effect/cluster/ShardingConfig"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Option from "effect/Option"
+import * as EncodedStorage from "../../../src/layers/effect-cluster/EncodedStorage.ts"
 import * as SealogMessageStorage from "../../../src/layers/effect-cluster/SealogMessageStorage.ts"
 import {
   addressOf,
@@ -22,7 +23,7 @@ import { interceptedStore } from "../../support/InterceptedStore.ts"
 
 const setUp = Effect.gen(function* () {
   const node = yield* interceptedStore
-  const storage = yield* Effect.provideContext(SealogMessageStorage.makeEncoded({}), node.context)
+  const storage = yield* Effect.provideContext(EncodedStorage.make({}), node.context)
   return { ...node, storage }
 })
 

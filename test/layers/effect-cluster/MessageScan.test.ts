@@ -2,9 +2,9 @@
 import { assert, describe, it } from "@effect/vitest"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
+import * as EncodedStorage from "../../../src/layers/effect-cluster/EncodedStorage.ts"
 import * as MessageRecords from "../../../src/layers/effect-cluster/MessageRecords.ts"
 import { MessageScan } from "../../../src/layers/effect-cluster/MessageScan.ts"
-import * as SealogMessageStorage from "../../../src/layers/effect-cluster/SealogMessageStorage.ts"
 import { KvStore } from "../../../src/services/requests/KvStore.ts"
 import { given, now, request, save } from "../../contracts/MessageStorage.ts"
 import { servedNode } from "../../support/ServedNode.ts"
@@ -72,7 +72,7 @@ describe("the scan for unprocessed messages", () => {
             })
           )
         const storage = yield* Effect.provideService(
-          SealogMessageStorage.makeEncoded({ prefix: "cluster/" }),
+          EncodedStorage.make({ prefix: "cluster/" }),
           KvStore,
           { ...store, range }
         )

@@ -14,6 +14,7 @@ import * as Schedule from "effect/Schedule"
 import * as Schema from "effect/Schema"
 import { DurableDeferred, Workflow } from "effect/workflow"
 import { KvStore } from "../../../src/index.ts"
+import * as EncodedStorage from "../../../src/layers/effect-cluster/EncodedStorage.ts"
 import * as SealogMessageStorage from "../../../src/layers/effect-cluster/SealogMessageStorage.ts"
 import {
   chunk,
@@ -31,7 +32,7 @@ import { backedUpStore, type Store, textOf } from "../../support/BackedUpStore.t
 const setUp = Effect.gen(function* () {
   const node = yield* backedUpStore()
   const storageOn = (store: Store = node.store) =>
-    Effect.provideService(SealogMessageStorage.makeEncoded({}), KvStore, store)
+    Effect.provideService(EncodedStorage.make({}), KvStore, store)
   const storage = yield* storageOn()
   return {
     backUp: node.save,

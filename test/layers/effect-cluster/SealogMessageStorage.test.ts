@@ -9,7 +9,7 @@ import * as Exit from "effect/Exit"
 import * as Fiber from "effect/Fiber"
 import * as Layer from "effect/Layer"
 import * as SealogClient from "../../../src/layers/client/SealogClient.ts"
-import * as SealogMessageStorage from "../../../src/layers/effect-cluster/SealogMessageStorage.ts"
+import * as EncodedStorage from "../../../src/layers/effect-cluster/EncodedStorage.ts"
 import { KvStore } from "../../../src/services/requests/KvStore.ts"
 import {
   describeMessageStorage,
@@ -20,7 +20,7 @@ import {
 } from "../../contracts/MessageStorage.ts"
 import { servedNode } from "../../support/ServedNode.ts"
 
-const ours = SealogMessageStorage.makeEncoded({ prefix: "cluster/" })
+const ours = EncodedStorage.make({ prefix: "cluster/" })
 
 describeMessageStorage(
   "Sealog's MessageStorage over a remote client",
