@@ -4,20 +4,16 @@
  * linked, and only what package.json declares. One build and one pack serve all tests of this file.
  * `npm install git+…` is compared with that package.
  */
-import { spawn } from "node:child_process"
-import { once } from "node:events"
 import { existsSync, globSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs"
 import { tmpdir } from "node:os"
 import { basename, dirname, join } from "node:path"
-import * as Effect from "effect/Effect"
 import { afterAll, beforeAll, describe, expect, it } from "vitest"
-import * as DiskScan from "../../scripts/processes/DiskScan.ts"
-import { keptPorts } from "../../scripts/processes/KeptPort.ts"
-import * as ProgramRun from "../../scripts/processes/ProgramRun.ts"
 import * as LoadWarnings from "../support/LoadWarnings.ts"
 import * as Manual from "../support/Manual.ts"
 import * as Consumer from "./Consumer.ts"
 import * as GitInstall from "./GitInstall.ts"
+import * as ManualSuite from "./ManualSuite.ts"
+import { releasedManualSuite } from "./ReleasedManualSuite.ts"
 import * as Results from "./Results.ts"
 import * as Tarball from "./Tarball.ts"
 import { tarballSuite } from "./TarballSuite.ts"
@@ -29,8 +25,6 @@ const consumer = join(folder, "consumer")
 const installed = join(consumer, "node_modules/sealog")
 
 const node = (...given: ReadonlyArray<string>) => run(consumer, process.execPath, ...given)
-/** The recipes keep their KEKs in the home directory, outside the project. */
-const newHome = () => mkdtempSync(join(folder, "home-"))
 const manifestOf = (path: string) => JSON.parse(readFileSync(join(path, "package.json"), "utf8"))
 
 const program = `
@@ -72,7 +66,7 @@ const result = await Effect.gen(function* () {
   let count = 10_000
   yield* Effect.forEach(upTo(count), put, { concurrency: 100 })
   const before = search()
-  const encrypting = yield* Effect.forkChild(runProcedure(NodeProcedures.encryptEverything({ raiseLevel: true })))
+  const encrypting = yield* Effect.forkChild(runProcedure(NodeProcedures.encryptEverything()))
   while (encrypting.pollUnsafe() === undefined) yield* put(count++)
   const { isClean } = yield* Fiber.join(encrypting)
   const values = yield* Effect.forEach(upTo(count), (at) => Kv.getText("canary-name/" + at), { concurrency: 100 })
@@ -86,31 +80,7 @@ const result = await Effect.gen(function* () {
 console.log(JSON.stringify(result))
 `
 
-/** As it is printed. */
-const [readmeProgram, memberLines, readmeOpen] = Array.from(
-  readFileSync(join(root, "README.md"), "utf8").matchAll(/^```ts\n(.*?)^```$/gms),
-  ([, text]) => text
-) as [string, string, string]
-/** With the two changes that the README describes. */
-const readmeMember = readmeProgram
-  .replace("Kv, ", "Kv, Member, ")
-  .replace(/(.*\n){3}$/, () => memberLines)
-
-/** The programs of docs/embed, and the lines that it says they print: one without any is not run. */
-const page = Manual.folder("embed")
-const pagePrograms = Array.from(
-  page.matchAll(/^```ts\n(.*?)^```$(?:\n\n```text\n(.*?)\n```$)?/gms),
-  ([, text, printed], at) => ({
-    name: `page-${at + 1}.ts`,
-    text: text!,
-    printed: printed?.split("\n") ?? []
-  })
-)
-const printing = pagePrograms.filter(({ printed }) => printed.length > 0)
-/** A program without a node inside asks one that is served. */
-const isClient = ({ text }: { readonly text: string }) => text.includes("SEALOG_ENDPOINT")
-const clients = printing.filter(isClient)
-const embedding = printing.filter((program) => !isClient(program))
+const manual = ManualSuite.read(root)
 
 const chunkPath = /^dist\/library\/[\w-]+-[\w-]{8}\.js$/
 
@@ -131,18 +101,7 @@ beforeAll(async () => {
   for (const name of needed) Tarball.link(consumer, name)
   writeFileSync(join(consumer, "package.json"), JSON.stringify({ type: "module" }))
   writeFileSync(join(consumer, "program.js"), program)
-  writeFileSync(join(consumer, "readme.ts"), readmeProgram)
-  writeFileSync(join(consumer, "readme-member.ts"), readmeMember)
-  writeFileSync(join(consumer, "readme-open.ts"), readmeOpen)
-  for (const program of pagePrograms) {
-    writeFileSync(join(consumer, program.name), program.text)
-  }
-  Consumer.writeProject(consumer, [
-    "readme.ts",
-    "readme-member.ts",
-    "readme-open.ts",
-    ...pagePrograms.map(({ name }) => name)
-  ])
+  Consumer.writeProject(consumer, ManualSuite.write(consumer, manual))
 })
 
 afterAll(() => rmSync(folder, { recursive: true }))
@@ -251,9 +210,10 @@ describe("the npm package", () => {
   })
 
   it("documents the output of every program in docs/embed, except the program that needs several machines and the function that KvValuesChanges.test.ts runs", () => {
-    expect(pagePrograms).toHaveLength(page.match(/^```ts/gm)!.length)
-    expect(printing).toHaveLength(pagePrograms.length - 2)
-    expect(clients).toHaveLength(5)
+    const { embed, printing } = manual
+    expect(embed).toHaveLength(Manual.folder("embed").match(/^```ts/gm)!.length)
+    expect(printing).toHaveLength(embed.length - 2)
+    expect(printing.filter(ManualSuite.isClient)).toHaveLength(5)
   })
 
   it("refuses imports of its internal files", async () => {
@@ -363,146 +323,20 @@ describe("the npm package, installed in another project,", () => {
     })
     expect(count).toBeGreaterThan(10_001)
   })
+})
 
-  it("runs the first program of its README, which encrypts a node and finds no plaintext left", async () => {
-    // The examples leave files in the consumer's `data`, which the audit would report.
-    const cwd = mkdtempSync(join(folder, "readme-"))
-    const HOME = newHome()
-    await node(join(installed, "dist/main.js"), "kek", "generate", "--out", join(HOME, "app.kek"))
-    const runReadme = () =>
-      ProgramRun.run(process.execPath, [join(consumer, "readme.ts")], {
-        cwd,
-        variables: { ...ProgramRun.keepsCompiled, HOME }
-      })
-    const first = await runReadme()
-    expect(first.code, first.stderr).toBe(0)
-    expect(LoadWarnings.without(first.stdout + first.stderr)).toMatch(
-      /^hello: encrypted above index \d+, clean: true\n$/
-    )
-    expect(LoadWarnings.without((await runReadme()).stdout)).toBe(
-      LoadWarnings.without(first.stdout)
-    )
-  })
+describe("the manual:", () => {
+  ManualSuite.readmeSuite(consumer)
+  ManualSuite.developSuite(consumer, manual)
+  ManualSuite.embedSuite(consumer, manual.printing)
 
-  it("runs its README's cluster program, which confirms full encryption with all three members up, but not with only two", async ({
+  it("runs the README's cluster program, which confirms full encryption with all three members up, but not with only two", async ({
     signal
   }) => {
-    const cwd = mkdtempSync(join(consumer, "members-"))
-    const ports = await Effect.runPromise(keptPorts(3))
-    const env = { ...process.env, HOME: newHome() }
-    writeFileSync(join(env.HOME, "app.kek"), Buffer.alloc(32, 1), { mode: 0o600 })
-    const text = readmeMember.replace(/:727(\d)/g, (_, digit) => `:${ports[digit - 1]}`)
-    writeFileSync(join(cwd, "main.ts"), text)
-    /** Returns what each member prints after `clean:`, or all its output if it exits. */
-    const start = async (...names: ReadonlyArray<string>) => {
-      const members = names.map((name) =>
-        spawn(process.execPath, ["main.ts", name], { cwd, env, signal })
-      )
-      const exits = members.map((member) => once(member, "close"))
-      const verdicts = members.map(
-        (member) =>
-          new Promise<string>((resolve) => {
-            let output = ""
-            const read = (chunk: Buffer) => {
-              output += chunk
-              const line = /^hello: encrypted above index \d+, clean: (\w+)\n/m.exec(output)
-              if (line !== null) resolve(line[1]!)
-            }
-            member.stdout.on("data", read)
-            member.stderr.on("data", read)
-            member.on("close", () => resolve(output))
-          })
-      )
-      const results = await Promise.all(verdicts)
-      for (const member of members) member.kill()
-      await Promise.all(exits)
-      return results
-    }
+    const start = await ManualSuite.readmeClusterOf(consumer, manual, signal)
     expect(await start("n1", "n2", "n3")).toEqual(["true", "true", "true"])
     expect(await start("n1", "n2")).toEqual(["false", "false"])
   })
-
-  it("runs its README's program without Effect, which leaves no plaintext", async () => {
-    const cwd = mkdtempSync(join(folder, "open-"))
-    const HOME = newHome()
-    writeFileSync(join(HOME, "app.kek"), Buffer.alloc(32, 1), { mode: 0o600 })
-    const program = [join(consumer, "readme-open.ts")]
-    const variables = { ...ProgramRun.keepsCompiled, HOME }
-    const { code, stderr, stdout } = await ProgramRun.run(process.execPath, program, {
-      cwd,
-      variables
-    })
-    expect({ code, stdout }, stderr).toEqual({ code: 0, stdout: "secret\n" })
-    expect(await DiskScan.scan(join(cwd, "data-app"), ["token/ada"])).toEqual([
-      { inLog: false, inState: false }
-    ])
-  })
-
-  it("runs the recipes of docs/embed/develop.md, which reload a node, seed it and list its keys", async () => {
-    const cwd = mkdtempSync(join(consumer, "develop-"))
-    const [list, seed, reload] = Array.from(
-      Manual.page("embed/develop").matchAll(/^```(?:js|sh)\n(.*?)^```$/gms),
-      ([, text]) => text!
-    )
-    const commandLine = [join(installed, "dist/main.js"), ...list!.trim().split(" ").slice(1)]
-    writeFileSync(join(cwd, "seed.js"), seed!)
-    writeFileSync(
-      join(cwd, "main.js"),
-      `import { execFile } from "node:child_process"
-      import { promisify } from "node:util"
-      import { Layer, ManagedRuntime } from "effect"
-      import { KekProviderNone, Kv, Member, NodeName, Sealog } from "sealog"
-      for (const kind of [Sealog, Member]) {
-        const node = kind.layerKv({ directory: "data", nodeName: NodeName.make("n1") })
-        const layer = Layer.provide(node, KekProviderNone.layer)
-        ${reload}
-        await runtime.runPromise(Kv.put("user/bob", "Bob"))
-      }
-      for (const line of [["seed.js"], ${JSON.stringify(commandLine)}])
-        console.log((await promisify(execFile)(process.execPath, line)).stdout)
-      await runtime.dispose()`
-    )
-    const { stderr, stdout } = await run(cwd, process.execPath, "main.js")
-    expect(stdout, stderr).toMatch(/user\/ada\s+Ada\s+user\/bob\s+Bob/)
-  })
-
-  it.each(embedding)(
-    "runs a program from docs/embed, which prints the documented output: $printed.0",
-    async ({ name, printed }) => {
-      const options = { cwd: consumer, variables: { ...ProgramRun.keepsCompiled, HOME: newHome() } }
-      const { code, stderr, stdout } = await ProgramRun.run(process.execPath, [name], options)
-      expect(globSync("*.kek*", { cwd: consumer })).toEqual([])
-      const lines = [...stdout.split("\n"), `exit code ${code}`]
-      const expected = printed.some((line) => line.startsWith("exit code"))
-        ? printed
-        : [...printed, "exit code 0"]
-      expect(lines, stderr).toEqual(expect.arrayContaining(expected))
-    }
-  )
-
-  it.for(clients)(
-    "runs a node for a client program from docs/embed, which prints the documented output: $printed.0",
-    async ({ name, printed, text }, { onTestFinished }) => {
-      // A grant needs data keys, and closes the port to its caller.
-      const isGranting = text.includes("grantAccess")
-      const data = join(folder, `served-${name}`)
-      const flags = ["--data-dir", data, "--name", "n1", "--listen", "127.0.0.1:0"]
-      const kekFile = `${data}.kek`
-      writeFileSync(kekFile, Buffer.alloc(32, 1), { mode: 0o600 })
-      flags.push("--kek-file", kekFile, ...(isGranting ? [] : ["--begin-in-plaintext"]))
-      const main = join(installed, "dist/main.js")
-      const served = spawn(process.execPath, [main, "serve", ...flags, "--log-level", "none"])
-      onTestFinished(async () => {
-        const ended = once(served, "exit")
-        if (served.kill()) await ended
-      })
-      const [line] = await once(served.stdout, "data")
-      const variables = {
-        SEALOG_ENDPOINT: isGranting ? join(data, "SOCKET") : JSON.parse(line).listen
-      }
-      const options = { cwd: consumer, variables }
-      const { stdout } = await ProgramRun.run(process.execPath, [name], options)
-      expect(stdout).toBe(`${printed.join("\n")}\n`)
-    }
-  )
 })
+
+describe("the manual of the last release:", () => releasedManualSuite(() => tarballs, manual))
