@@ -1,6 +1,6 @@
 /**
- * A job that throws its failure ends its process with an error, although it has called Sealog. That also holds
- * if a later release of Effect changes the internal method that `CallerGuard` wraps, and no call hangs then.
+ * A job that throws its failure ends its process with an error, although it has called Sealog. That also
+ * holds if a later Effect changes the internal method that `CallerGuard` wraps, and no call hangs then.
  */
 import { describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"

@@ -101,8 +101,8 @@ export async function serve(project: string, ...more: ReadonlyArray<string>) {
 }
 
 /**
- * Prepares a program whose members listen on the ports 7271 to 7273. The returned function starts members, and
- * returns what the group of `line` matches in each member's output, or all its output if it exits.
+ * Prepares a program whose members listen on the ports 7271 to 7273. The returned function starts members.
+ * It returns what the group of `line` matches in each member's output, or all its output if it exits.
  */
 export async function clusterOf(project: string, text: string, line: RegExp, signal: AbortSignal) {
   const cwd = mkdtempSync(join(project, "members-"))

@@ -43,8 +43,8 @@ function evaluateOrLog(this: Resumable, ...args: Array<unknown>): unknown {
 }
 
 /**
- * Guards the fiber that runs `call`, until `call` ends. The fiber stays guarded until it next waits, because it
- * still runs on the stack that answered it. That includes each fiber that it resumes meanwhile.
+ * Guards the fiber that runs `call`, until `call` ends. The fiber stays guarded until it next waits, because
+ * it still runs on the stack that answered it. That includes each fiber that it resumes meanwhile.
  */
 export const ofEffect = <A, E, R>(call: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> =>
   Effect.withFiber((fiber) => {

@@ -128,7 +128,7 @@ describe.each(targets)("an exception in the callback of a call to %s", (_, servi
 
 type Job = (ownWork: Effect.Effect<void>) => Effect.Effect<unknown, unknown, unknown>
 
-/** Starts a job whose `onExit` throws. Returns a function that ends the job's own work, on its caller's stack. */
+/** Starts a job whose `onExit` throws. The returned function ends the job's own work synchronously. */
 const startJob = Effect.fnUntraced(function* (job: Job) {
   const runCallback = Effect.runCallbackWith(yield* Effect.context<unknown>())
   const onExit = () => {
