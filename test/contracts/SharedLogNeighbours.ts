@@ -47,8 +47,8 @@ const contentOf = Effect.fnUntraced(function* (writer: Writer) {
   const content = {
     head,
     entries: yield* everything(log, head.trimmed),
-    outline: yield* log.outline!(head.trimmed),
-    afterLast: yield* log.outline!(head.last),
+    outline: yield* log.outline(head.trimmed),
+    afterLast: yield* log.outline(head.last),
     records: plainRecords(yield* log.records),
     snapshot: [snapshot?.at, Buffer.concat(pieces).toString("utf8", 0, textOf(writer).length)],
     leftoverCount: yield* log.leftoverPieces?.count ?? Effect.void

@@ -49,7 +49,7 @@ export const plainly: Cases = {
   "outlines its entries in pages, and refuses a position that it does not have": (database) =>
     Effect.gen(function* () {
       const one = yield* begin(database, "one")
-      const outline = one.log.outline!
+      const outline = one.log.outline
       const texts = Array.from({ length: 1_002 }, (_, nth) =>
         "x".repeat(nth === 5 ? 300_000 : nth % 7)
       )

@@ -1,7 +1,6 @@
 /** The client through which procedures send requests. Both the command line and the library use it. */
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
-import * as Level from "../../domain/level/Level.ts"
 import type { JobCondition } from "../../services/engine/AppliedState.ts"
 import { ClientTransport } from "../client/ClientTransport.ts"
 import * as Idempotent from "../client/Idempotent.ts"
@@ -28,7 +27,7 @@ export const untilKnown = <A, E extends { readonly _tag: string }>(
 
 /** Waits until the cluster has raised itself to `level`. The error names the members that hold it back. */
 export const untilLevel = Effect.fnUntraced(function* (client: Client, level: number) {
-  const { level: current = Level.first } = yield* untilKnown(client, client.status)
+  const { level: current } = yield* untilKnown(client, client.status)
   if (current < level) yield* untilKnown(client, client.finishUpgrade)
 })
 

@@ -70,7 +70,7 @@ it.effect(
     const lines = new LogLines()
     return Effect.gen(function* () {
       yield* Effect.scoped(take)
-      const work = Effect.flatMap(takeInChild, ({ lost }) => Effect.andThen(lose, lost!))
+      const work = Effect.flatMap(takeInChild, ({ lost }) => Effect.andThen(lose, lost))
       expect(reasonOf(yield* exitOf(work))).toBe(false)
       expect(lines.of("LockLost")).toHaveLength(1)
     }).pipe(Effect.provide(node(lines)))
