@@ -12,6 +12,7 @@ import type * as Endpoints from "./Endpoints.ts"
 /** The operations that have a single response. */
 export type Tag = Exclude<Operations.ClientTag, "SnapshotSave" | "Watch">
 
+/** The errors of an operation, including those of its connection. */
 export type Failure<T extends Operations.Tag> = Operations.FailureOf<T> | Endpoints.CallFailure
 
 export type Call = <T extends Tag>(
