@@ -7,6 +7,7 @@ import * as NodeMemory from "../../src/layers/node/NodeMemory.ts"
 import type { NodeSettings } from "../../src/services/node/NodeConfig.ts"
 import type { KvStore } from "../../src/services/requests/KvStore.ts"
 import type { Swap } from "../support/SwappedLayers.ts"
+import type { TestClusterOptions } from "../support/TestCluster.ts"
 import type { Program } from "./Program.ts"
 
 export interface CoreParts {
@@ -23,6 +24,8 @@ export interface Planted {
   readonly settings?: Partial<NodeSettings>
   /** Replaces services of the named node. */
   readonly swaps: (name: string) => ReadonlyArray<Swap>
+  /** Replaces the front and the handlers of `SimulatedRpc`. */
+  readonly above?: TestClusterOptions["above"]
   /** Wraps the whole run, and undoes its changes afterwards. */
   readonly during: <A>(run: () => A) => A
   /** A second bug that is planted with this one. Alone, it must violate nothing with the same seed. */

@@ -114,7 +114,7 @@ export class World {
       level: levelOf(program),
       levelLimit: Level.newest,
       keyFileOf: program.founding && ((name) => this.disk(name).keyFile()),
-      above: (name) => this.rpc.layerOf(name),
+      above: planted.above ?? ((name) => this.rpc.layerOf(name)),
       makeDisk: (name) => this.disk(name),
       stores: planted.stores,
       kekOf: (name) => Keks.providerOf(this.node(name), this.disk(name)),

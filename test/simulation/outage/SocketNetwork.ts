@@ -1,0 +1,142 @@
+/**
+ * Connects clients and members to the shipped RPC server of each node, over simulated sockets.
+ *
+ * Unlike `SimulatedRpc`, these connections carry bytes. So they have the shipped pings, cancellations, order
+ * and budgets of memory. Only `Listeners` is replaced: a caller states its identity, without TLS.
+ */
+import * as Effect from "effect/Effect"
+import * as Layer from "effect/Layer"
+import * as Queue from "effect/Queue"
+import * as Socket from "effect/socket/Socket"
+import { SocketServer } from "effect/socket/SocketServer"
+import type { Caller } from "../../../src/domain/access/AccessPolicy.ts"
+import type { MemberId, Pin } from "../../../src/domain/Ids.ts"
+import * as InvitationsLive from "../../../src/layers/admission/InvitationsLive.ts"
+import * as MemberConnectionSocket from "../../../src/layers/front/MemberConnectionSocket.ts"
+import * as NodeFront from "../../../src/layers/front/NodeFront.ts"
+import { ConnectionKind } from "../../../src/layers/rpc/ConnectionKind.ts"
+import * as DirectServer from "../../../src/layers/rpc/DirectServer.ts"
+import * as ResponseBudget from "../../../src/layers/rpc/ResponseBudget.ts"
+import * as ServerSocket from "../../../src/layers/rpc/ServerSocket.ts"
+import type * as Dial from "../../../src/layers/socket/Dial.ts"
+import * as DuplexSocket from "../../../src/layers/socket/DuplexSocket.ts"
+import { PeerRequests, layer as peerRequests } from "../../../src/layers/socket/PeerRequests.ts"
+import { SocketWriter } from "../../../src/layers/socket/Writer.ts"
+import { PeerAddress } from "../../../src/services/admission/PeerAddress.ts"
+import { RequestCaller } from "../../../src/services/rpc/RequestCaller.ts"
+import { SwappedLayers, swap } from "../../support/SwappedLayers.ts"
+import { addressOf, type NodeServices } from "../../support/TestCluster.ts"
+import type { World } from "../World.ts"
+import { SimulatedSocket } from "./SimulatedSocket.ts"
+
+/** As in `Dial`. */
+const openMillisMax = 3_000
+const checkMillis = 100
+/** Far more connections than a fleet opens at once. */
+const backlogMax = 512
+
+interface Visitor {
+  readonly socket: SimulatedSocket
+  readonly caller: Caller
+}
+
+interface Listener {
+  readonly visitors: Queue.Queue<Visitor>
+  readonly budgets: ResponseBudget.NodeBudgets["Service"]
+}
+
+export class SocketNetwork {
+  private readonly world: World
+  private readonly listeners = new Map<string, Listener>()
+  private readonly sockets: Array<readonly [owner: string | undefined, SimulatedSocket]> = []
+
+  constructor(world: World) {
+    this.world = world
+  }
+
+  /** The front and the server of one node. */
+  layerOf(name: string): Layer.Layer<never, never, NodeServices> {
+    const address = addressOf(Number(name.slice(1)))
+    const wayTo = (id: MemberId) => ({
+      at: addressOf(id),
+      connect: this.dial(name, this.world.nameOf.get(id)!, { _tag: "Operator" })
+    })
+    const members = MemberConnectionSocket.layer.pipe(
+      Layer.provide(Layer.effectDiscard(PeerRequests.useSync(({ dialledBy }) => dialledBy(wayTo)))),
+      Layer.provide(peerRequests)
+    )
+    const listening = swap(SocketServer, (server) => ({
+      ...server,
+      // The server runs this effect with the services that `listen` needs.
+      run: (serve) => this.listen(name, serve) as Effect.Effect<never>
+    }))
+    const server = Effect.flatMap(Effect.scope, (scope) =>
+      Layer.buildWithMemoMap(ServerSocket.layer(undefined), new SwappedLayers([listening]), scope)
+    )
+    return Layer.effectDiscard(Effect.orDie(server)).pipe(
+      Layer.provide(NodeFront.layerOver(members)),
+      Layer.provide(InvitationsLive.layer()),
+      Layer.provide(Layer.succeed(PeerAddress, { address, listen: address }))
+    )
+  }
+
+  /** Connects a client. No cut affects its link. */
+  connect(name: string, pin: Pin): Dial.Connect {
+    return this.dial(undefined, name, { _tag: "Client", pin })
+  }
+
+  /** Closes the node's sockets, as the kernel does for a killed process. */
+  closeAll(name: string): void {
+    this.listeners.delete(name)
+    for (const [owner, socket] of this.sockets) if (owner === name) socket.destroy()
+  }
+
+  /** Whether a write waits at this node for the memory of its result. */
+  isMemoryExhausted(name: string): boolean {
+    return this.listeners.get(name)?.budgets.writes.isWaitedFor === true
+  }
+
+  private dial(from: string | undefined, to: string, caller: Caller): Dial.Connect {
+    const { network, outside, sim } = this.world
+    const isUp = () => from === undefined || network.reaches(network.idOf(from)!, network.idOf(to)!)
+    const { processor } = this.world.node(to)
+    const dialler = from === undefined ? undefined : this.world.node(from)
+    return Effect.gen({ self: this }, function* () {
+      for (let millis = 0; !isUp() || processor.isPaused; millis += checkMillis) {
+        if (millis >= openMillisMax) return yield* Effect.fail(new Error("no connection in time"))
+        yield* Effect.sleep(checkMillis)
+      }
+      const listener = this.listeners.get(to)
+      if (listener === undefined || dialler?.isOff)
+        return yield* Effect.fail(new Error("the connection is refused"))
+      const ends = [dialler?.processor ?? outside, processor] as const
+      const [near, far] = SimulatedSocket.pair({ sim, isUp }, ends)
+      this.sockets.push([from, near], [to, far])
+      Queue.offerUnsafe(listener.visitors, { socket: far, caller })
+      return near.asNetSocket
+    })
+  }
+
+  private listen<E, R>(
+    name: string,
+    serve: (socket: Socket.Socket) => Effect.Effect<unknown, E, R>
+  ) {
+    return Effect.gen({ self: this }, function* () {
+      const withRoom = yield* ResponseBudget.make
+      const withDirectPath = yield* withRoom(DirectServer.makeOnSocket)
+      const visitors = yield* Queue.bounded<Visitor>(backlogMax)
+      this.listeners.set(name, { visitors, budgets: yield* ResponseBudget.NodeBudgets })
+      for (;;) {
+        const { caller, socket } = yield* Queue.take(visitors)
+        const { reader } = yield* DuplexSocket.make(Effect.succeed(socket.asNetSocket))
+        const writer = Effect.succeed(new SocketWriter(socket.asNetSocket, () => 0))
+        yield* withRoom(withDirectPath(Socket.make({ reader, writer }), serve)).pipe(
+          Effect.provideService(RequestCaller, caller),
+          Effect.provideService(ConnectionKind, caller._tag === "Client" ? "client" : "member"),
+          Effect.ensuring(Effect.sync(() => socket.destroy())),
+          Effect.forkScoped
+        )
+      }
+    }).pipe(Effect.scoped)
+  }
+}
