@@ -14,6 +14,7 @@ import type { MemberId, Pin } from "../../../src/domain/Ids.ts"
 import * as InvitationsLive from "../../../src/layers/admission/InvitationsLive.ts"
 import * as MemberConnectionSocket from "../../../src/layers/front/MemberConnectionSocket.ts"
 import * as NodeFront from "../../../src/layers/front/NodeFront.ts"
+import { ClientConnections } from "../../../src/layers/rpc/ClientConnections.ts"
 import { ConnectionKind } from "../../../src/layers/rpc/ConnectionKind.ts"
 import * as DirectServer from "../../../src/layers/rpc/DirectServer.ts"
 import * as ResponseBudget from "../../../src/layers/rpc/ResponseBudget.ts"
@@ -21,7 +22,6 @@ import * as ServerSocket from "../../../src/layers/rpc/ServerSocket.ts"
 import type * as Dial from "../../../src/layers/socket/Dial.ts"
 import * as DuplexSocket from "../../../src/layers/socket/DuplexSocket.ts"
 import { PeerRequests, layer as peerRequests } from "../../../src/layers/socket/PeerRequests.ts"
-import { SocketWriter } from "../../../src/layers/socket/Writer.ts"
 import { PeerAddress } from "../../../src/services/admission/PeerAddress.ts"
 import { RequestCaller } from "../../../src/services/rpc/RequestCaller.ts"
 import { SwappedLayers, swap } from "../../support/SwappedLayers.ts"
@@ -124,15 +124,20 @@ export class SocketNetwork {
     return Effect.gen({ self: this }, function* () {
       const withRoom = yield* ResponseBudget.make
       const withDirectPath = yield* withRoom(DirectServer.makeOnSocket)
+      const { accept, identified } = yield* ClientConnections
       const visitors = yield* Queue.bounded<Visitor>(backlogMax)
       this.listeners.set(name, { visitors, budgets: yield* ResponseBudget.NodeBudgets })
       for (;;) {
         const { caller, socket } = yield* Queue.take(visitors)
         const { reader } = yield* DuplexSocket.make(Effect.succeed(socket.asNetSocket))
-        const writer = Effect.succeed(new SocketWriter(socket.asNetSocket, () => 0))
-        yield* withRoom(withDirectPath(Socket.make({ reader, writer }), serve)).pipe(
+        const kind = caller._tag === "Client" ? "client" : "member"
+        yield* accept(socket.asNetSocket, kind, (writerOf) => {
+          const writer = Effect.succeed(writerOf(socket.asNetSocket))
+          const serving = withRoom(withDirectPath(Socket.make({ reader, writer }), serve))
+          return identified(socket.asNetSocket, caller, serving)
+        }).pipe(
           Effect.provideService(RequestCaller, caller),
-          Effect.provideService(ConnectionKind, caller._tag === "Client" ? "client" : "member"),
+          Effect.provideService(ConnectionKind, kind),
           Effect.ensuring(Effect.sync(() => socket.destroy())),
           Effect.forkScoped
         )
