@@ -450,6 +450,12 @@ export const make = Effect.fnUntraced(function* (
     ...addressesOf(endpoints, credentials),
     /** Sends one request. If there are several nodes, retries it as far as `repeat` allows. */
     ask,
+    /** Moves on if the current node is the one at `endpoint`, which has failed on another connection. */
+    avoid: (endpoint: string): Effect.Effect<unknown> =>
+      Effect.suspend(() => {
+        const connection = currentConnection()
+        return connection?.endpoint === endpoint ? leave(connection) : Effect.void
+      }),
     /** Returns the current node's `HOST:PORT`. Returns `undefined` if disconnected or using a Unix socket. */
     endpoint: () => {
       const endpoint = currentConnection()?.endpoint
@@ -459,4 +465,7 @@ export const make = Effect.fnUntraced(function* (
 })
 
 /** Sends requests to a node, and switches to another node if the connection fails. */
-export type Sender = Effect.Success<ReturnType<typeof make>>
+export type Endpoints = Effect.Success<ReturnType<typeof make>>
+
+/** Sends requests, also to a node in this process. */
+export type Sender = Omit<Endpoints, "avoid">

@@ -50,7 +50,7 @@ const routeOf = (parts: Pick<Route, "close" | "connection">): Route => ({
  * sockets and network addresses does not move, because its rights differ between the two.
  */
 export const make = Effect.fnUntraced(function* (
-  way: Endpoints.Sender,
+  way: Endpoints.Endpoints,
   endpoints: ReadonlyArray<Target.Target>,
   options: Endpoints.Options
 ): Effect.fn.Return<Endpoints.Sender, never, Scope.Scope> {
@@ -72,7 +72,7 @@ export const make = Effect.fnUntraced(function* (
       if (move !== undefined) return Effect.andThen(Deferred.await(move), ask(repeat, call))
       isUsed.openUnsafe()
       const taken = usableRoute()
-      const answer = taken === home ? way.ask(repeat, call) : askLeader(taken, call)
+      const answer = taken === home ? way.ask(repeat, call) : askLeader(way, taken, call)
       return counted(taken, answer)
     })
 
@@ -125,16 +125,19 @@ export const make = Effect.fnUntraced(function* (
   return { ...way, ask }
 })
 
-/** Sends a call to the leader. If that node fails or goes silent, no further call uses the route. */
+/** Sends a call to the leader. If that node fails or goes silent, no further call goes there, by any route. */
 const askLeader = <A, E, R>(
+  way: Endpoints.Endpoints,
   route: Route,
   call: (rpc: Connection.Rpc) => Effect.Effect<A, E | RpcClientError, R>
 ): Effect.Effect<A, Exclude<E, RpcClientError> | Endpoints.CallFailure, R> => {
   const { connection } = route
   invariant(connection !== undefined, "a route to the leader has a connection")
   return Effect.tapError(Effect.raceFirst(connection.ask(call), connection.silence), (failure) => {
-    if (Endpoints.isNodeFailure(failure as { readonly _tag: string })) route.hasFailed = true
-    return Effect.void
+    if (route.hasFailed || !Endpoints.isNodeFailure(failure as { readonly _tag: string }))
+      return Effect.void
+    route.hasFailed = true
+    return way.avoid(connection.endpoint)
   })
 }
 

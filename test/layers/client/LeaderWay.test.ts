@@ -67,7 +67,7 @@ const connect = Effect.fnUntraced(function* (...endpoints: ReadonlyArray<string>
     return members
   })
   const home = way.ask("never", (node) => Effect.succeed(idOf(node)))
-  return { cluster, call, callFor, home }
+  return { cluster, call, callFor, home, way }
 })
 
 const three = connect("n:1", "n:2", "n:3")
@@ -84,6 +84,19 @@ describe("a client that first connects to a follower", () => {
         assert.strictEqual(yield* home, 1)
         assert.deepStrictEqual(cluster.dialled, [1, 2, 3])
         assert.deepStrictEqual([...cluster.open], [1, 3])
+      })
+  )
+
+  it.effect(
+    "does not fall back to a failed leader to which its other requests have moved too",
+    () =>
+      Effect.gen(function* () {
+        const { call, callFor, home, way } = yield* three
+        const fail = Effect.fail(new ConnectionLost({ endpoint: "n", cause: "cut" }))
+        yield* callFor(2)
+        while ((yield* home) !== 3) yield* Effect.ignore(way.ask("never", () => fail))
+        yield* Effect.ignore(call(fail))
+        assert.strictEqual(yield* call(), 1)
       })
   )
 
