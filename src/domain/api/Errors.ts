@@ -4,7 +4,9 @@
  * `EndpointUnreachable` means that the write was not sent, so it was not applied. `ConnectionLost` means that
  * no response arrived, so the write may have been applied.
  */
+
 import * as Schema from "effect/Schema"
+import * as Compatibility from "../Compatibility.ts"
 import * as Explanation from "../Explanation.ts"
 import { unknownOutcomeAdvice } from "../engine/Errors.ts"
 import * as ReadableError from "../ReadableError.ts"
@@ -27,12 +29,11 @@ export const mayBeBehindMessage = (node: string): string =>
 
 /**
  * A node that may be behind interrupts a request with this fiber id, if it cannot answer `NotLeader`. No
- * fiber has the id, and Effect itself interrupts with -1. A caller of an earlier release ignores the id, and
- * turns to another node after any interruption.
+ * fiber has the id, and Effect itself interrupts with -1.
  */
 export const mayBeBehindFiberId = -503_503
 
-/** The connection failed, or the node does not respond. The client has not sent any write. */
+/** The connection failed, or the node is silent or too old. The client has not sent any write. */
 export class EndpointUnreachable extends ReadableError.WithSchema<EndpointUnreachable>()(
   "EndpointUnreachable",
   { endpoint: Schema.String, cause: Schema.String }
@@ -40,6 +41,8 @@ export class EndpointUnreachable extends ReadableError.WithSchema<EndpointUnreac
   override get message() {
     if (this.cause === closedClient) return `${closedClient}; open a new client for further calls`
     if (this.cause === mayBeBehind) return mayBeBehindMessage(`the node at ${this.endpoint}`)
+    if (this.cause === Compatibility.tooOld)
+      return `cannot use the node at ${this.endpoint}: ${this.cause}; ${Compatibility.advice}`
     if (this.cause === otherFingerprint) {
       return `the cluster at ${this.endpoint} does not have the fingerprint in this access file. If the cluster key was renewed, copy the new fingerprint from \`sealog access list\` into the file. If the key was not renewed, the file belongs to another cluster`
     }
@@ -47,7 +50,10 @@ export class EndpointUnreachable extends ReadableError.WithSchema<EndpointUnreac
     const advice = isDenied
       ? "permission denied: only the owner of a data directory can use its socket, so run the command as the node's user"
       : 'check that the node is running, and that this is its "listen" address'
-    return `no node can be reached at ${this.endpoint} (${this.cause}); ${advice}`
+    const upgrade = this.cause.includes(Compatibility.tooOld)
+      ? `. Also, ${Compatibility.advice}`
+      : ""
+    return `no node can be reached at ${this.endpoint} (${this.cause}); ${advice}${upgrade}`
   }
 }
 

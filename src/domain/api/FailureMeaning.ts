@@ -6,8 +6,10 @@
  * write was certainly not applied.
  * Proof: `test/layers/rpc/FailureMeaning.test.ts`.
  */
+
 import type * as Rpc from "effect/rpc/Rpc"
 import type * as RpcGroup from "effect/rpc/RpcGroup"
+import * as Compatibility from "../Compatibility.ts"
 import { LeaderNotReady, NotLeader } from "../engine/Errors.ts"
 import type { Compacted } from "../watch/Errors.ts"
 import * as ApiErrors from "./Errors.ts"
@@ -169,6 +171,10 @@ export const needsClocks = (failure: unknown): boolean =>
  */
 export const isOfClosedClient = (failure: unknown): boolean =>
   failure instanceof Error && failure.message.includes(ApiErrors.closedClient)
+
+/** Whether every node that the client has tried is too old, so that only an upgrade helps. */
+export const needsUpgrade = (failure: unknown): boolean =>
+  failure instanceof ApiErrors.EndpointUnreachable && failure.cause === Compatibility.tooOld
 
 /** Returns true if the failure is temporary, so that a retry may succeed. */
 export const isTemporary = (failure: { readonly _tag: string }): boolean =>

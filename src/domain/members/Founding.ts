@@ -4,6 +4,7 @@
  * The state is immutable. A cluster is founded only after every listed node has introduced itself. A node is
  * refused if its data directory is a copy of another listed node's directory. Proof: `Founding.test.ts`.
  */
+import * as Compatibility from "../Compatibility.ts"
 import type { WriterIdentity } from "../encryption/WriterIdentity.ts"
 import type { MemberId, NodeName, Pin, Term } from "../Ids.ts"
 import type { AdmissionAnswer, AdmissionRefusedReason } from "../peer/AdmissionAnswer.ts"
@@ -51,6 +52,7 @@ export function introduce(
     founding,
     answer: { _tag: "Refused", reason } as const
   })
+  if (Compatibility.isTooOld({ softwareVersion })) return refuse("protocolUnknown")
   const waiting = { _tag: "Waiting", leader: undefined } as const
   // A node without a bootstrap list wants to join an existing cluster. It must wait until there is a leader.
   if (listDigest === undefined) return { founding, answer: waiting }

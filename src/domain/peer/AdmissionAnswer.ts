@@ -10,8 +10,10 @@
  *   unknown. Version 0x02 adds `length(2) ‖ why`, where `why` is the reason for the wait in UTF-8.
  * - Tag 3, refused: `reason(1)`.
  */
+
 import { ByteReader, type Decoded } from "../bytes/ByteReader.ts"
 import { ByteWriter } from "../bytes/ByteWriter.ts"
+import * as Compatibility from "../Compatibility.ts"
 import * as Endpoint from "../Endpoint.ts"
 import type { ClusterId, MemberId } from "../Ids.ts"
 import * as PinTable from "./PinTable.ts"
@@ -21,7 +23,7 @@ import * as PinTable from "./PinTable.ts"
  * that introduced itself. A reason is sent as its position in this object, so the order must not change.
  */
 export const refusals = {
-  protocolUnknown: "it uses a different protocol version; run compatible releases on all nodes",
+  protocolUnknown: `the two nodes run releases that do not work together. If ${Compatibility.tooOld}, ${Compatibility.advice}`,
   otherBootstrapList:
     "its --bootstrap list is different; give every node the same list, in the same order",
   nameTaken:

@@ -1,11 +1,13 @@
 /** Errors of peer connections, snapshot transfers and admission. */
+
 import * as Schema from "effect/Schema"
+import * as Compatibility from "../Compatibility.ts"
 import * as ReadableError from "../ReadableError.ts"
 import * as ReplaceMemberAdvice from "../ReplaceMemberAdvice.ts"
 
 /** The message for each refusal reason. Do not reorder the keys: a reason is sent as its position here. */
 const sentences = {
-  protocolUnknown: "it uses a different protocol version; run compatible releases on all nodes",
+  protocolUnknown: `the two nodes run releases that do not work together. If ${Compatibility.tooOld}, ${Compatibility.advice}`,
   otherCluster: "it belongs to another cluster; check the address, or the data directory",
   otherGroup: "it belongs to another Raft group; check the address, or the data directory",
   notThatMember:

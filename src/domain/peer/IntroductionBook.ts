@@ -5,6 +5,7 @@
  * gets the answer `Admitted` only if both its name and its incarnation match a member.
  * Proof: `IntroductionBook.test.ts`.
  */
+import * as Compatibility from "../Compatibility.ts"
 import type { Endpoint } from "../Endpoint.ts"
 import type { ClusterId, Incarnation, MemberId, NodeName, Pin } from "../Ids.ts"
 import type { AdmissionAnswer } from "./AdmissionAnswer.ts"
@@ -34,6 +35,7 @@ export interface Cluster {
  * stale. So a follower that knows the leader redirects the node to the leader, instead of refusing the node.
  */
 export function answerTo(introduction: Introduction, cluster: Cluster): AdmissionAnswer {
+  if (Compatibility.isTooOld(introduction)) return { _tag: "Refused", reason: "protocolUnknown" }
   const { clusterId, leader, self } = cluster
   const members = [...cluster.members]
   const member = members.find(({ nodeName }) => nodeName === introduction.nodeName)

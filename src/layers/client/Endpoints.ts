@@ -206,7 +206,13 @@ const makeConnections = Effect.fnUntraced(function* (
   const answeringAt = (place: number) =>
     Effect.gen(function* () {
       const connection = yield* openAt(place)
-      yield* connection.answers
+      const slot = slots.get(place)
+      // A balancer can lead a new connection to an upgraded instance.
+      yield* Effect.tapError(connection.answers, (failure) =>
+        slot !== undefined && FailureMeaning.needsUpgrade(failure)
+          ? Scope.close(slot.scope, Exit.void)
+          : Effect.void
+      )
       return { place, connection }
     }).pipe(
       Effect.mapError(({ cause, endpoint }) => {
@@ -322,11 +328,12 @@ function combineFailures(failures: ReadonlyArray<EndpointUnreachable>): Endpoint
 
 /**
  * Whether a node that starts later could end these failures. A forwarded port accepts a connection and then
- * closes it, so only a wrong fingerprint proves that waiting is useless. A node refuses the client's own key
- * later, with `AccessDenied`.
+ * closes it, so waiting is useless only after a wrong fingerprint, or if every node is too old. A node
+ * refuses the client's own key later, with `AccessDenied`.
  */
 const mayPass = (failures: ReadonlyArray<EndpointUnreachable>): boolean =>
-  failures.every(({ cause }) => cause !== otherFingerprint)
+  failures.every(({ cause }) => cause !== otherFingerprint) &&
+  !failures.every(FailureMeaning.needsUpgrade)
 
 /** Returns a function that warns once of a missing access file, which fails only at the deadline. */
 const makeWarnOfAccess = () => {

@@ -20,11 +20,12 @@ export const pauseAfter = (attemptCount: number): number =>
   Backoff.millis(attemptCount - 1, pauseMillis)
 
 /**
- * A closed client sends nothing. Wrong clocks do not pass in time, so a call is only repeated often enough to
- * try the other members.
+ * A closed client sends nothing, and neither does a client whose nodes are all too old. Wrong clocks do not
+ * pass in time, so a call is only repeated often enough to try the other members.
  */
 export const isFutile = (failure: unknown, attemptCount: number): boolean =>
   FailureMeaning.isOfClosedClient(failure) ||
+  FailureMeaning.needsUpgrade(failure) ||
   (attemptCount >= clockAttemptsMax && FailureMeaning.needsClocks(failure))
 
 /**

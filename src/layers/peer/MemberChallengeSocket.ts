@@ -57,26 +57,25 @@ const sendChallenge = (
     return yield* Effect.raceFirst(awaitAnswer, failOnClose)
   }).pipe(Effect.scoped)
 
-export const layer: Layer.Layer<MemberChallenge> = Layer.effect(
-  MemberChallenge,
-  Effect.map(Tls.ownKeys, (keys) => ({
-    resolve: (address) => Effect.mapError(Dial.resolved(address), noConnection),
-    ask: ({ address: at, pin }, challenge) => {
-      if (at === undefined) return Effect.fail("noAddress")
-      return Effect.flatMap(Effect.mapError(Dial.resolved(at, pin), noConnection), (address) => {
-        // Read both keys before the first attempt. If each attempt read them again, a key change could swap
-        // the two keys between attempts, and every attempt could use the same key.
-        const [current, other = current] = [keys?.current(), keys?.other()]
-        let attempts = 0
-        const attempt = Effect.suspend(() => {
-          attempts += 1
-          return sendChallenge({ address, pin }, challenge, attempts % 2 === 1 ? current : other)
-        })
-        return Effect.retry(attempt, {
-          while: (detail) => detail === "silent",
-          times: attemptsMax - 1
-        })
+export const make: Effect.Effect<MemberChallenge["Service"]> = Effect.map(Tls.ownKeys, (keys) => ({
+  resolve: (address) => Effect.mapError(Dial.resolved(address), noConnection),
+  ask: ({ address: at, pin }, challenge) => {
+    if (at === undefined) return Effect.fail("noAddress")
+    return Effect.flatMap(Effect.mapError(Dial.resolved(at, pin), noConnection), (address) => {
+      // Read both keys before the first attempt. If each attempt read them again, a key change could swap
+      // the two keys between attempts, and every attempt could use the same key.
+      const [current, other = current] = [keys?.current(), keys?.other()]
+      let attempts = 0
+      const attempt = Effect.suspend(() => {
+        attempts += 1
+        return sendChallenge({ address, pin }, challenge, attempts % 2 === 1 ? current : other)
       })
-    }
-  }))
-)
+      return Effect.retry(attempt, {
+        while: (detail) => detail === "silent",
+        times: attemptsMax - 1
+      })
+    })
+  }
+}))
+
+export const layer: Layer.Layer<MemberChallenge> = Layer.effect(MemberChallenge, make)

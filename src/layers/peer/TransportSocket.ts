@@ -104,7 +104,7 @@ const makeStartSender = Effect.fnUntraced(function* (
       keepVouchers: identity.trust.keep,
       unreachable: () => table().receiver?.unreachable(peer.id),
       heard: (openingId) => table().heard(peer.id, openingId),
-      fellSilent: () => table().hangUp(peer.id),
+      hangUp: () => table().hangUp(peer.id),
       isReached: (isReached) =>
         report({
           _tag: isReached ? "PeerReached" : "PeerAway",

@@ -65,14 +65,15 @@ export class RpcPulse {
 
   /**
    * Succeeds at once if the node has responded recently, and otherwise runs `probe`. Probes run one at a
-   * time, so one successful probe is enough for all waiting callers.
+   * time, so one successful probe is enough for all waiting callers. A probe that returns false counts only
+   * for its own caller.
    */
-  awaited<E>(probe: Effect.Effect<unknown, E>): Effect.Effect<void, E> {
-    const recordAnswer = Effect.sync(() => {
-      this.hasAnswered = true
-    })
+  awaited<E>(probe: Effect.Effect<boolean, E>): Effect.Effect<void, E> {
+    const recordAnswer = (isConclusive: boolean): void => {
+      this.hasAnswered ||= isConclusive
+    }
     return Effect.suspend(() =>
-      this.isFresh ? Effect.void : Effect.andThen(probe, recordAnswer)
+      this.isFresh ? Effect.void : Effect.map(probe, recordAnswer)
     ).pipe(this.oneAtATime.withPermits(1))
   }
 }

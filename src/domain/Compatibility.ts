@@ -1,0 +1,42 @@
+/**
+ * Decides whether another node is too old to work with. A release works beside the release before it, and no
+ * older one (SPEC §9). The data of every release still opens.
+ *
+ * Proof: `Compatibility.test.ts`, `test/releases/TooOldNodes.test.ts`.
+ */
+
+const oldest = { major: 1, minor: 13 }
+const oldestVersion = `${oldest.major}.${oldest.minor}.0`
+
+/** The advice in every refusal of a node that is too old. */
+export const advice = `upgrade every node to ${oldestVersion} first, or stop all nodes and start them with this release`
+
+/** The reason for which a node that is too old is refused. */
+export const tooOld = `it runs a release before ${oldestVersion}`
+
+/**
+ * The fields that a node adds to its RPC response to a frame. Raise `protocol` when a later client must know
+ * of a change. Only clients before 2.0.0 read the four offers, which protocol 1 implies.
+ */
+export const announcement = {
+  protocol: 1,
+  hasDirectPath: true,
+  hasLifetimes: true,
+  hasGets: true,
+  keepsOrder: true
+} as const
+
+/** What a node has shown of its release: its response to a frame, or its version. */
+export type Evidence =
+  | { readonly protocol?: number; readonly keepsOrder?: boolean }
+  | { readonly softwareVersion: string }
+
+/** Release 1.13.0 sends no protocol number, but is the first to offer `keepsOrder`. */
+export function isTooOld(node: Evidence): boolean {
+  if (!("softwareVersion" in node)) return node.protocol === undefined && node.keepsOrder !== true
+  const [, major, minor] = /^(\d+)\.(\d+)\./.exec(node.softwareVersion) ?? []
+  if (major === undefined) return false
+  return Number(major) === oldest.major
+    ? Number(minor) < oldest.minor
+    : Number(major) < oldest.major
+}
