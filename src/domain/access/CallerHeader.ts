@@ -3,8 +3,7 @@
  *
  * A node trusts the header only on a connection from a member.
  *
- * A forwarded request without the header is treated as a local user's request. Such a request comes from a
- * member on an earlier release, which gives every local user full access.
+ * A forwarded request without the header is treated as a local user's request.
  * Proof: `AccessPolicy.test.ts`.
  */
 import { isPin } from "../Ids.ts"

@@ -23,8 +23,8 @@ export interface StoredValue extends KeyRevisions {
   /** The bytes of the value, already decrypted. */
   readonly value: Uint8Array
   /**
-   * The key's lease, or `null` if it has none. Only a read with `withExpiry` sets this field. A node
-   * of an earlier release never sets it, so an absent field means that the lease is unknown.
+   * The key's lease, or `null` if it has none. Only a read with `withExpiry` sets this field. A custom
+   * store may never set it, so an absent field means that the lease is unknown.
    */
   readonly lease?: LeaseId | null
   /** The key's deadline in Unix milliseconds, if it has one. Only a read with `withExpiry` sets it. */

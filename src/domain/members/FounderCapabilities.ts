@@ -3,7 +3,7 @@
  * and the id of the node's KEK (SPEC §15). The founder uses them to choose the cluster's level and to check
  * that the KEKs match.
  *
- * The two values are appended to the node's software version after a `+`, where earlier releases ignore them.
+ * The two values are appended to the node's software version after a `+`.
  * The id of a KEK is derived from the KEK's public key, so the id reveals no secret.
  * Proof: `test/domain/members/Founding.test.ts`.
  *
@@ -14,11 +14,11 @@ import * as Level from "../level/Level.ts"
 
 export interface FounderCapabilities {
   readonly level: number
-  /** The id of the node's KEK, or `undefined` if the node has no KEK or runs an earlier release. */
+  /** The id of the node's KEK, or `undefined` if the node has no KEK. */
   readonly kekId: string | undefined
 }
 
-/** The defaults for a node whose version string has no level and no KEK id, such as an earlier release. */
+/** The defaults for a node whose version string has no level and no KEK id. */
 export const defaults: FounderCapabilities = { level: Level.watchesAndLeases, kekId: undefined }
 
 const shape = /\+(\d{1,3})(?:\.([0-9a-f]{16}))?$/
@@ -32,7 +32,7 @@ export const format = (version: string, { kekId, level }: FounderCapabilities): 
 
 /**
  * Reads the level and KEK id from a node's version string. Returns `undefined` if the string has neither.
- * That happens if the node runs an earlier release or has no key pair of its own.
+ * That happens if the node has no key pair of its own.
  */
 export function parse(softwareVersion: string): FounderCapabilities | undefined {
   const [, level, kekId] = shape.exec(softwareVersion) ?? []

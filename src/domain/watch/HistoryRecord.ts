@@ -30,10 +30,7 @@ export interface History {
   readonly bytes: number
   /** Above this limit, the oldest revisions are dropped. 0 means that the history is disabled. */
   readonly bytesMax: number
-  /**
-   * The log index of the last `KeepHistory` entry. A leader of release 1.7.0 or earlier disables the history
-   * if this index stays the same for a long time.
-   */
+  /** The log index of the last `KeepHistory` entry. */
   readonly askedIndex: LogIndex
 }
 

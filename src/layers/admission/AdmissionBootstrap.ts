@@ -148,7 +148,7 @@ const follow = Effect.fnUntraced(function* (options: ResolvedOptions, node: Writ
 
 /**
  * Sends one introduction. If the operator gave no founding secret, a failed attempt is repeated in plaintext,
- * because a founder that runs an earlier release answers only plaintext introductions.
+ * because a node stops accepting `openKey` once it is a member.
  */
 const introduce = Effect.fnUntraced(function* (
   address: Endpoint.Endpoint,

@@ -11,7 +11,7 @@
  * Proof: `test/contracts/Transport.ts`, `test/layers/peer/TransportSocket.test.ts`.
  */
 import * as Endpoint from "../../domain/Endpoint.ts"
-import type { MemberId, OpeningId, Pin } from "../../domain/Ids.ts"
+import type { MemberId, Pin } from "../../domain/Ids.ts"
 import type { PeerRefused } from "../../domain/peer/Errors.ts"
 import type * as Handshake from "../../domain/peer/Handshake.ts"
 import type { Connection, Known, Peer, Receiver } from "../../services/peer/Transport.ts"
@@ -30,7 +30,7 @@ interface Entry extends RunningSender {
 }
 
 /** Closes a connection once its requests are answered (`OpenRequests`). */
-type Retire = (member: { readonly hasMovedOn: boolean }) => void
+type Retire = () => void
 
 /** An accepted peer that is not in this node's configuration yet. */
 export interface Newcomer {
@@ -68,8 +68,6 @@ export class PeerTable {
   /** For each inbound connection, sends the peer vouchers for its new key. */
   private readonly vouchers = new WeakMap<PeerSocket, (pin?: Pin) => void>()
   private readonly receivedBefore = new Map<MemberId, number>()
-  /** For each peer that sends keep-alives, the `OpeningId` of the process that sends them. */
-  private readonly keepAliveOpenings = new Map<MemberId, OpeningId>()
   /**
    * For each peer, the reasons for refusal that were already logged, so that each reason is logged once. All
    * unknown nodes share the map key `undefined`, because they could otherwise fill the map with false ids.
@@ -194,15 +192,13 @@ export class PeerTable {
    */
   private changeKey(peer: Peer, entry: Entry): void {
     const { id, pin } = peer
-    const isSenderKept = entry.sender.changeKey(peer)
-    const running = isSenderKept ? entry : this.redial(peer, entry)
+    const running = entry.sender.changeKey(peer) ? entry : this.redial(peer, entry)
     this.entries.set(id, { ...running, newcomer: undefined })
     const inbound = this.inbound.get(id)
-    const isInboundKept = inbound?.hasProven(pin) === true
-    if (isInboundKept) this.vouchers.get(inbound)?.(pin)
+    if (inbound?.hasProven(pin) === true) this.vouchers.get(inbound)?.(pin)
     else inbound?.destroy()
     for (const [socket, retire] of this.requestSockets.get(id) ?? []) {
-      if (!socket.hasProven(pin)) retire({ hasMovedOn: isSenderKept || isInboundKept })
+      if (!socket.hasProven(pin)) retire()
     }
     this.reportedRefusals.delete(id)
     this.newAddresses.delete(id)
@@ -242,15 +238,9 @@ export class PeerTable {
     this.entries.set(memberId, { ...this.start(peer), newcomer: greeting })
   }
 
-  /** Remembers that the peer's current process sends keep-alives, so that this node can expect them. */
-  beats({ memberId, openingId }: Handshake.Node): void {
-    if (this.entries.has(memberId)) this.keepAliveOpenings.set(memberId, openingId)
-  }
-
-  /** Returns how many bytes the peer has sent, or `undefined` if the peer's process sends no keep-alives. */
-  heard(peer: MemberId, openingId: OpeningId): number | undefined {
-    const isBeating = this.keepAliveOpenings.get(peer) === openingId
-    return isBeating ? this.receivedOf(peer, this.inbound.get(peer)) : undefined
+  /** Returns how many bytes the peer has sent. */
+  heard(peer: MemberId): number {
+    return this.receivedOf(peer, this.inbound.get(peer))
   }
 
   /** Closes the peer's inbound connection. The peer then dials again. */
@@ -311,7 +301,6 @@ export class PeerTable {
     this.requestSockets.delete(peer)
     this.reportedRefusals.delete(peer)
     this.receivedBefore.delete(peer)
-    this.keepAliveOpenings.delete(peer)
     this.newAddresses.delete(peer)
   }
 }

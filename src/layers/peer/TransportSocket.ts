@@ -103,7 +103,7 @@ const makeStartSender = Effect.fnUntraced(function* (
       settings,
       keepVouchers: identity.trust.keep,
       unreachable: () => table().receiver?.unreachable(peer.id),
-      heard: (openingId) => table().heard(peer.id, openingId),
+      heard: () => table().heard(peer.id),
       hangUp: () => table().hangUp(peer.id),
       isReached: (isReached) =>
         report({

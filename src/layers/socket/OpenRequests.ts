@@ -8,13 +8,7 @@ import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Latch from "effect/Latch"
 
-/**
- * How long the old key may still send requests, unless the member has proven its new key. An earlier release
- * uses its old connection until it has applied its new pin. The time is short, because an attacker could have
- * stolen the old key.
- */
-const oldKeyMillisMax = 2_000
-/** How long the accepted requests may take after that. */
+/** How long the accepted requests may take once the key is replaced. */
 export const answersMillisMax = 60_000
 /** The time for the last answer to reach the member. */
 const lingerMillis = 1_000
@@ -23,10 +17,10 @@ export interface OpenRequests {
   /** Runs the handler of a request. A request that comes too late does not run, and ends the connection. */
   readonly track: <A, E, R>(handler: Effect.Effect<A, E, R>) => Effect.Effect<A, E, R>
   /**
-   * Call this when the key that opened the connection is replaced. A member that has proven its new key
-   * (`hasMovedOn`) sends no more requests here, so none is accepted.
+   * Call this when the key that opened the connection is replaced. No further request is accepted: a member
+   * opens a new connection as soon as it has a new key, and an attacker could have stolen the old key.
    */
-  readonly retire: (member: { readonly hasMovedOn: boolean }) => void
+  readonly retire: () => void
   /** Returns when the connection must close. */
   readonly ended: Effect.Effect<void>
 }
@@ -53,14 +47,12 @@ export const make = (): OpenRequests => {
         count += 1
         return Effect.ensuring(handler, release)
       }),
-    retire: ({ hasMovedOn }) => {
-      isClosing ||= hasMovedOn
+    retire: () => {
+      isClosing = true
       retirement.openUnsafe()
     },
     ended: Effect.gen(function* () {
       yield* retirement.await
-      if (!isClosing) yield* Effect.sleep(oldKeyMillisMax)
-      isClosing = true
       if (count > 0) yield* Effect.timeoutOption(drain.await, answersMillisMax)
       yield* Effect.sleep(lingerMillis)
     })

@@ -5,7 +5,7 @@ import * as Frame from "../../../src/domain/peer/Frame.ts"
 import * as PeerMessages from "../../../src/domain/peer/PeerMessages.ts"
 import { allKnown, numbered, until } from "../../contracts/Transport.ts"
 import { peerOf } from "../../support/PeerIdentities.ts"
-import { framed, greetingOf, type Member, openMember, rogue } from "../../support/SocketMembers.ts"
+import { type Member, openMember } from "../../support/SocketMembers.ts"
 import { proxy } from "../../support/StubNode.ts"
 
 /** Opens two members that reach each other through paths that a test can freeze. */
@@ -54,28 +54,12 @@ describe("a connection between members", () => {
     Effect.scoped(
       Effect.gen(function* () {
         const { beats, one, toOne, toTwo, two } = yield* openApart({ peerStallMillis: 500 })
+        const acceptedCounts = () => [toOne.acceptedCount(), toTwo.acceptedCount()]
+        const before = acceptedCounts()
         // This is six times the time-out for a silent peer.
         yield* beats(30)
-        expect([toOne.acceptedCount(), toTwo.acceptedCount()]).toEqual([1, 1])
+        expect(acceptedCounts()).toEqual(before)
         expect([one.post.messages, two.post.messages]).toEqual([[], []])
-      })
-    )
-  )
-
-  it.live("stays open to an earlier release that sends no keep-alives", () =>
-    Effect.scoped(
-      Effect.gen(function* () {
-        const one = yield* openMember(1, { settings: { peerStallMillis: 50 } })
-        let bytesTaken = 0
-        const { port, sockets } = yield* rogue((socket) => {
-          socket.once("data", () => socket.write(framed("welcome", greetingOf(2))))
-          socket.on("data", (bytes) => {
-            bytesTaken += bytes.length
-          })
-        })
-        one.post.transport.setPeers([peerOf(2, port)], allKnown)
-        yield* until(() => bytesTaken > 500)
-        expect(sockets.length).toBe(1)
       })
     )
   )

@@ -323,7 +323,8 @@ describe("a peer that is slow, dead or hostile", () => {
             two.post.transport.send([numbered(2, 1, 1)])
           }
         )
-        expect(open, "the others have their places still").toBe(7)
+        // The member took one place for its messages, and one to ask for the release.
+        expect(open, "the others have their places still").toBe(6)
         for (const socket of strangers) socket.destroy()
       })
     )

@@ -8,8 +8,8 @@ import * as OpenRequests from "../../../src/layers/socket/OpenRequests.ts"
 const retiredWith = Effect.fnUntraced(function* (handler: Effect.Effect<void>) {
   const requests = OpenRequests.make()
   const end = yield* Effect.forkChild(requests.ended)
-  yield* Effect.forkChild(requests.track(handler))
-  requests.retire({ hasMovedOn: false })
+  yield* Effect.forkChild(requests.track(handler), { startImmediately: true })
+  requests.retire()
   yield* TestClock.adjust(10_000)
   assert.isUndefined(end.pollUnsafe())
   return { requests, end }
@@ -35,15 +35,13 @@ it.effect(
     })
 )
 
-it.effect(
-  "a connection with a member's old key runs no new request once the member has proven its new key",
-  () =>
-    Effect.gen(function* () {
-      const requests = OpenRequests.make()
-      requests.retire({ hasMovedOn: true })
-      const late = yield* Effect.forkChild(requests.track(Effect.void), { startImmediately: true })
-      assert.isUndefined(late.pollUnsafe())
-    })
+it.effect("a connection with a member's old key runs no new request", () =>
+  Effect.gen(function* () {
+    const requests = OpenRequests.make()
+    requests.retire()
+    const late = yield* Effect.forkChild(requests.track(Effect.void), { startImmediately: true })
+    assert.isUndefined(late.pollUnsafe())
+  })
 )
 
 it.effect(
