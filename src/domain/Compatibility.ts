@@ -16,11 +16,10 @@ export const tooOld = `it runs a release before ${oldestVersion}`
 
 /**
  * The fields that a node adds to its RPC response to a frame. Raise `protocol` when a later client must know
- * of a change. Only clients before 2.0.0 read the four offers, which protocol 1 implies.
+ * of a change. Protocol 1 implies these offers and `hasDirectPath`, which only clients before 2.0.0 need.
  */
 export const announcement = {
   protocol: 1,
-  hasDirectPath: true,
   hasLifetimes: true,
   hasGets: true,
   keepsOrder: true
