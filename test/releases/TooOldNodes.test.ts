@@ -7,6 +7,9 @@ import * as ReleasedPrograms from "../../scripts/processes/ReleasedPrograms.ts"
 import { Kv, SealogClient } from "../../src/client.ts"
 import * as ProcessCluster from "../support/ProcessCluster.ts"
 import * as Process from "../support/ProcessSealog.ts"
+import { servedNode } from "../support/ServedNode.ts"
+
+type Place = ProcessCluster.Place
 
 const advice = /before 1\.13\.0.* upgrade every node to 1\.13\.0 first, or stop all nodes/
 /** The sentence with which an old node reports that it is refused. */
@@ -70,7 +73,21 @@ describe("a client", () => {
   )
 })
 
-type Place = ProcessCluster.Place
+it.live("a client that is too old still gets right results from this release", (context) =>
+  Effect.gen(function* () {
+    const program = yield* programOf(ReleasedPrograms.tooOld, context)
+    const { address } = yield* servedNode
+    const kv = (line: string) =>
+      Effect.map(
+        NodeProcess.runReleased(program, "kv", ...line.split(" "), "--endpoint", address),
+        ({ code, stderr, stdout }) => (code === 0 ? stdout : expect.fail(stderr))
+      )
+    yield* kv("put a 1")
+    yield* kv("put b 2 --ttl 1d")
+    expect(JSON.parse(yield* kv("get b --json"))).toHaveProperty("expiresAt")
+    expect(yield* kv("range --all --limit 1 --reverse")).toBe("b\t2\na\t1\n")
+  })
+)
 
 describe("a member", () => {
   for (const level of [1, 12])
@@ -120,7 +137,10 @@ describe("a member", () => {
       const flags = ProcessCluster.bootstrapFlags([founder, second])
       const assertRefused = (place: Place, line: ReadonlyArray<string>) =>
         Effect.flatMap(ProcessCluster.startAt(place, line, { program }), (node) =>
-          Effect.map(node.end, (ended) => Process.assertRefused(ended, oldRefusal))
+          Effect.map(node.end, ({ code, stderr }) => {
+            expect(stderr).toMatch(oldRefusal)
+            expect(code).toBe(1)
+          })
         )
       const founding = yield* ProcessCluster.startAt(founder, flags)
       yield* assertRefused(second, flags)
