@@ -23,7 +23,7 @@ import * as PinTable from "./PinTable.ts"
  * that introduced itself. A reason is sent as its position in this object, so the order must not change.
  */
 export const refusals = {
-  protocolUnknown: `the two nodes run releases that do not work together. If ${Compatibility.tooOld}, ${Compatibility.advice}`,
+  protocolUnknown: `it uses a different protocol version; if ${Compatibility.tooOld}, ${Compatibility.advice}`,
   otherBootstrapList:
     "its --bootstrap list is different; give every node the same list, in the same order",
   nameTaken:

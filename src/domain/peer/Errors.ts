@@ -7,7 +7,7 @@ import * as ReplaceMemberAdvice from "../ReplaceMemberAdvice.ts"
 
 /** The message for each refusal reason. Do not reorder the keys: a reason is sent as its position here. */
 const sentences = {
-  protocolUnknown: `the two nodes run releases that do not work together. If ${Compatibility.tooOld}, ${Compatibility.advice}`,
+  protocolUnknown: `it uses a different protocol version; if ${Compatibility.tooOld}, ${Compatibility.advice}`,
   otherCluster: "it belongs to another cluster; check the address, or the data directory",
   otherGroup: "it belongs to another Raft group; check the address, or the data directory",
   notThatMember:

@@ -51,7 +51,7 @@ export const make = Effect.gen(function* () {
       : undefined
   const run: ReleaseCheck["run"] = Effect.fnUntraced(function* (peer, node) {
     if (isTooOld(node) !== undefined) return
-    const answer = yield* ask(peer, challenge).pipe(
+    const answer = yield* ask({ ...node, address: peer.address, pin: peer.pin }, challenge).pipe(
       RunningClock.timeout(peerConnectTimeoutMillis),
       Effect.option
     )

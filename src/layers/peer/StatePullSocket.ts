@@ -34,7 +34,7 @@ const pullAs = (givenAddress: Endpoint | undefined) =>
       table: () => table
     })
     // The table only identifies the donor. Its sender never runs, so this node sends no Raft message.
-    const idle = { unreachable: ignore, heard: ignore, fellSilent: ignore, isReached: ignore }
+    const idle = { unreachable: ignore, heard: () => 0, hangUp: ignore, isReached: ignore }
     const parts = { ...identity, ...idle, settings, keepVouchers: identity.trust.keep }
     const table = new PeerTable((peer) => ({ sender: new PeerSender(peer, parts), stop: ignore }))
     const [peer] = identity.trust.pinned(donor)
