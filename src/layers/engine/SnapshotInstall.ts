@@ -111,7 +111,7 @@ export const receive = <E>(
   })
 
 /**
- * Returns a function that opens each arriving row, so that this node never installs a row that it cannot read.
+ * Returns a function that opens each arriving row, so that this node installs no unreadable row.
  * That function returns the failure if the data keys cannot be unwrapped.
  */
 function makeVerify(keystore: Keystore["Service"], { clusterId, groupId }: Receiver) {

@@ -19,7 +19,7 @@ import * as RunningClock from "../runtime/RunningClock.ts"
 import * as MemberChallengeSocket from "./MemberChallengeSocket.ts"
 
 export interface ReleaseCheck {
-  /** Asks the process that has just greeted as `node`, unless it has answered before. Fails if it is too old. */
+  /** Asks the process that has greeted as `node`, unless it has answered before. Fails if it is too old. */
   readonly run: (peer: Peer, node: Handshake.Node) => Effect.Effect<void, PeerRefused>
   /** Returns a refusal if this process is known to be too old. */
   readonly refusalOf: (node: Handshake.Node) => PeerRefused | undefined
