@@ -50,6 +50,22 @@ async function expectFailure(program: string): Promise<void> {
 describe("a failed job exits with an error", () => {
   it("after it has closed its node", () => expectFailure(onNode))
 
+  it("in the step in which its last call ends, while its node is still open", async () => {
+    const program = `
+      import { Cause, Effect, Layer, ManagedRuntime } from "effect"
+      import { KekProviderNone, Kv, MemoryDisk, NodeName, Sealog } from "./src/index.ts"
+      const node = Sealog.layerKvMemory({ disk: new MemoryDisk(), nodeName: NodeName.make("n1") })
+      const runtime = ManagedRuntime.make(Layer.provide(node, KekProviderNone.layer))
+      runtime.runCallback(Effect.andThen(Kv.put("a", "1"), Effect.fail(new Error("the job failed"))), {
+        onExit: (exit) => { void runtime.dispose(); throw Cause.squash(exit.cause) }
+      })`
+    const args = ["--input-type=module", "-e", program]
+    const ended = await ProgramRun.run(process.execPath, args, {
+      variables: ProgramRun.keepsCompiled
+    })
+    expect(ended).toMatchObject({ code: 1, stdout: expect.stringContaining("the job failed") })
+  })
+
   it.live("after it has closed its client", () =>
     Effect.flatMap(servedNode, ({ address }) =>
       Effect.promise(() =>

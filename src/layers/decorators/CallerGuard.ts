@@ -1,5 +1,6 @@
 /**
- * Keeps an exception in a program's callback from harming other calls, and logs it as an error.
+ * Keeps an exception in a program's callback from harming other calls. The exception is logged instead, and
+ * the process later exits with an error.
  *
  * A caller resumes on the stack of the code that answers it: the engine, a socket's reader, or another call.
  * Effect runs the `onExit` of `runCallback`, and every observer of a fiber, on that stack too. Many of these
@@ -38,6 +39,8 @@ function evaluateOrLog(this: Resumable, ...args: Array<unknown>): unknown {
     const message =
       "a callback of the program has thrown an exception; other calls are not affected"
     Effect.runForkWith(this.context)(Effect.logError(message, Cause.die(error)))
+    // A job can fail in the step in which its last call ends.
+    process.exitCode ||= 1
     return undefined
   }
 }
