@@ -117,6 +117,17 @@ describe("a member", () => {
           const read = ["kv", "get", "beside", "--stale", ...ProcessCluster.socketOf(place)]
           yield* NodeProcess.ready(upgraded)
           expect((yield* Process.sealog(...read)).stdout).toBe("")
+          if (level === 12) {
+            const { stderr } = yield* Process.sealog(
+              "kv",
+              "put",
+              "k",
+              "v",
+              ...ProcessCluster.socketOf(place)
+            )
+            expect(stderr).toMatch(advice)
+            expect(stderr).not.toContain("recover")
+          }
 
           yield* Process.stop(upgraded, "SIGTERM")
           const back = yield* ProcessCluster.serveAt(place, flags, old)

@@ -130,7 +130,8 @@ const surveyed = Effect.fnUntraced(
     const client = yield* connect
     const status = yield* client.status
     if (isAboutMembers(error)) return status.isInDatabase === true ? noMembers : undefined
-    if (status.isInDatabase === true) return status.unready?.detail
+    if (status.isInDatabase === true || status.unready?.reason === "RefusedByPeers")
+      return status.unready?.detail
     // If the connected node was removed from the cluster, do not report the members as unreachable. A removed
     // node cannot reach any member, even if all members are healthy.
     if (status.unready?.reason === "Removed") return undefined
