@@ -125,7 +125,7 @@ export const make = Effect.fnUntraced(function* (
   return { ...way, ask }
 })
 
-/** Sends a call to the leader. If that node fails or goes silent, no further call goes there, by any route. */
+/** Sends a call to the leader. If that node fails or goes silent, no route leads further calls there. */
 const askLeader = <A, E, R>(
   way: Endpoints.Endpoints,
   route: Route,

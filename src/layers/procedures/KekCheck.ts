@@ -7,25 +7,15 @@
  */
 import * as Effect from "effect/Effect"
 import { CapabilityCheckFailed } from "../../domain/capability/Errors.ts"
-import type { CapabilityReason } from "../../domain/capability/Reason.ts"
-import type { NodeName } from "../../domain/Ids.ts"
 import { type Client, untilKnown } from "./ProcedureClient.ts"
 
 /** Fails as the first step would. Checks nothing once that step is done. */
 export const run = (client: Client) =>
   untilKnown(client, client.encryptionPreflight).pipe(
     Effect.tap(({ refusal }) => (refusal === undefined ? Effect.void : Effect.fail(refusal))),
-    Effect.flatMap(({ uncheckedKeks = [] }) =>
-      refuse(uncheckedKeks, { _tag: "KekMissing", problem: "sourceFails" })
-    )
+    Effect.flatMap(({ uncheckedKeks = [] }) => {
+      const reason = { _tag: "KekMissing", problem: "sourceFails" } as const
+      const nodes = uncheckedKeks.map((nodeName) => ({ nodeName, reason }))
+      return nodes.length === 0 ? Effect.void : Effect.fail(new CapabilityCheckFailed({ nodes }))
+    })
   )
-
-const refuse = (
-  nodeNames: ReadonlyArray<NodeName>,
-  reason: CapabilityReason
-): Effect.Effect<void, CapabilityCheckFailed> =>
-  nodeNames.length === 0
-    ? Effect.void
-    : Effect.fail(
-        new CapabilityCheckFailed({ nodes: nodeNames.map((nodeName) => ({ nodeName, reason })) })
-      )

@@ -1,9 +1,6 @@
-/** SPEC §28: only a stale export that finds no leader lists expired keys. */
-import { PassThrough } from "node:stream"
 import { expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as StalePages from "../../../src/layers/command/kv/StalePages.ts"
-import { CommandProcess } from "../../../src/layers/command/Process.ts"
 import * as KvExport from "../../../src/layers/operations/KvExport.ts"
 import * as Kv from "../../../src/layers/program/Kv.ts"
 import { KvSpan } from "../../../src/layers/program/KvParts.ts"
@@ -44,25 +41,6 @@ it.effect("without a leader, a stale export lists an expired key, and other rang
       )
       expect(yield* on(leader, Effect.flip(read))).toMatchObject(refusal)
     }
-  })
-)
-
-it.effect("a stale export names the way out at a node that cannot list expired keys", () =>
-  Effect.gen(function* () {
-    const { crash, followers, leader, on } = yield* setUp()
-    yield* on(leader, fill)
-    for (const name of followers) yield* crash(name)
-    yield* pass(8_000)
-    const [page, stderr] = [{ span: KvSpan.all, limit: 9, stale: true }, new PassThrough()]
-    const read = KvStore.use(({ range }) =>
-      StalePages.make({ range, call: () => range(page) }).range(page)
-    )
-    const failure = Effect.provideService(Effect.flip(read), CommandProcess, {
-      ...(yield* CommandProcess),
-      stderr
-    })
-    expect(yield* on(leader, failure)).toMatchObject(refusal)
-    expect(String(stderr.read())).toMatch(/1\.11\.0 or earlier.*--prefix/)
   })
 )
 

@@ -139,7 +139,7 @@ it.effect(
         KvValues.page(view, { limit: 1, reverse: true }),
         Stream.runHead(Kv.entries("e/", { reverse: true }))
       ])
-        expect(`${yield* defectOf(call)}`).toMatch(/^TypeError: .*upgrade/)
+        expect(`${yield* defectOf(call)}`).toMatch(/^TypeError: .*must obey `reverse`/)
       expect(keysOf(yield* Kv.page({ limit: 1 }))).toEqual(["d"])
     }).pipe(
       Effect.updateService(KvStore, (store) => ({
