@@ -139,3 +139,6 @@ export class ListenFailure extends ReadableError.WithSchema<ListenFailure>()("Li
     return `cannot listen on ${this.listen} (${this.cause})`
   }
 }
+
+/** The cause of the failure of a write whose sequence number has the result of another kind of write. */
+export const sequenceReused = "the session already used this sequence number for a different write"

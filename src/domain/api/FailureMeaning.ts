@@ -10,7 +10,7 @@
 import type * as Rpc from "effect/rpc/Rpc"
 import type * as RpcGroup from "effect/rpc/RpcGroup"
 import * as Compatibility from "../Compatibility.ts"
-import { LeaderNotReady, NotLeader } from "../engine/Errors.ts"
+import { LeaderLost, LeaderNotReady, NotLeader } from "../engine/Errors.ts"
 import type { Compacted } from "../watch/Errors.ts"
 import * as ApiErrors from "./Errors.ts"
 import type { SealogApi } from "./SealogApi.ts"
@@ -148,6 +148,8 @@ const unknown: Meaning = { write: "open" }
 export function of(failure: { readonly _tag: string }): Meaning {
   if (failure instanceof LeaderNotReady && failure.isUnderWay === true)
     return { write: "none", passes: "expiry" }
+  // A member that has forwarded the write reports this final answer as a lost leader.
+  if (failure instanceof LeaderLost && failure.cause === ApiErrors.sequenceReused) return unknown
   // A member with another clock may not take the key for overdue.
   if (needsClocks(failure)) return { write: "none", passes: "node" }
   return Object.hasOwn(meanings, failure._tag) ? meanings[failure._tag as Tag] : unknown

@@ -1,7 +1,7 @@
 /**
  * Estimates the work of applying a request, in operations (SPEC §9). One operation is a put of a small value.
  *
- * Only the leader weighs, and only to size its entries. So an estimate may be out of date, and never throws.
+ * An estimate only sizes an entry or a reservation. So it may be out of date, and never throws.
  * Proof: `test/layers/requests/CoordinatorBursts.test.ts`.
  */
 import * as Result from "effect/Result"
@@ -23,14 +23,19 @@ const measuredBytesMax = 128 * Limits.kibibyte
 export const ofSessions = (count: number): number =>
   (count * Limits.syncOperationsMax) / Limits.entrySessionsMax
 
+/** Estimates the size of a key's value. */
+export function storedBytesOf(reader: StateReader, key: Uint8Array): number {
+  const length = attempt(() => reader.get("kv", key, measuredBytesMax))?.length ?? 0
+  return length < measuredBytesMax ? length : Limits.valueBytesMax
+}
+
 /** Counts the compares, the longer branch, and the size of the values that the transaction can read. */
 export function ofTxn(reader: StateReader, { compares, onFailure, onSuccess }: Txn): number {
   let bytes = 0
   for (const part of [...compares, ...onSuccess, ...onFailure]) {
     const isRead = part._tag === "Get" || part._tag === "Value"
     if (!isRead || bytes > Limits.answerBytesMax) continue
-    const length = attempt(() => reader.get("kv", part.key, measuredBytesMax))?.length ?? 0
-    bytes += length < measuredBytesMax ? length : Limits.valueBytesMax
+    bytes += storedBytesOf(reader, part.key)
   }
   const count = compares.length + Math.max(1, onSuccess.length, onFailure.length)
   return count + Math.floor(bytes / operationBytes)

@@ -71,7 +71,7 @@ const make = Effect.gen(function* () {
       const isInRange =
         Number.isInteger(ttlMillis) && ttlMillis >= millisMin && ttlMillis <= millisMax
       if (!isInRange) return yield* new LeaseTimeOutOfRange({ ttlMillis, millisMin, millisMax })
-      yield* hasLevel
+      yield* WriteDeadline.limit(hasLevel)
       const isOfClient = (yield* RequestCaller)._tag === "Client"
       if (isOfClient && !times.has(leaseId) && times.countLike(leaseId) >= ownedLeasesMax) {
         return yield* new TooManyLeases({ leasesMax: ownedLeasesMax, isOwn: true })

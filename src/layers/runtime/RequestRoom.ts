@@ -24,16 +24,30 @@ export class RequestRoom implements Room {
     return isTaken
   }
 
-  take(bytes: number, caller?: Pin): Effect.Effect<void> {
+  take(bytes: number): Effect.Effect<void> {
+    return this.takeOrElse(bytes, undefined, () => Effect.never)
+  }
+
+  /** Like `take`, but continues with `onRefusal` if `refuseAll` ends the wait. */
+  takeOrElse<E>(
+    bytes: number,
+    caller: Pin | undefined,
+    onRefusal: () => Effect.Effect<never, E>
+  ): Effect.Effect<void, E> {
     return Effect.callback((resume) => {
       const granted = (next: Effect.Effect<void> = this.afterWait) => {
         this.bytes += bytes
         resume(next)
       }
-      const reservation = { bytes, caller, granted }
+      const reservation = { bytes, caller, granted, refused: () => resume(onRefusal()) }
       if (this.budget.take(this.connection, reservation)) return granted(Effect.void)
       return Effect.sync(() => this.budget.withdraw(this.connection, reservation))
     })
+  }
+
+  /** Ends the waits of all requests of this caller on this connection. */
+  refuseAll(caller: Pin | undefined): void {
+    this.budget.refuseAll(this.connection, caller)
   }
 
   settle(bytes: number): void {

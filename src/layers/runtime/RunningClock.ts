@@ -51,7 +51,7 @@ export const now: Effect.Effect<() => number> = Clock.clockWith((clock) =>
 )
 
 /** Sleeps for `millis` milliseconds, not counting long pauses of the process. */
-const sleep = (millis: number): Effect.Effect<void> =>
+export const sleep = (millis: number): Effect.Effect<void> =>
   Clock.clockWith((clock) => {
     const timer = clock.sleep(Duration.millis(millis))
     if (!isSystem(clock)) return timer

@@ -75,19 +75,13 @@ export const within = <A, E, R>(
       : write
   )
 
-/**
- * Ends a wait before the proposal at the deadline, if the fiber has one. `sparePart` is the part of the
- * time-out that must remain for the steps after the wait.
- */
-export const limit = <A, E, R>(
-  wait: Effect.Effect<A, E, R>,
-  sparePart = 0
-): Effect.Effect<A, E | NotLeader, R> =>
+/** Ends a wait before the proposal at the deadline, if the fiber has one. */
+export const limit = <A, E, R>(wait: Effect.Effect<A, E, R>): Effect.Effect<A, E | NotLeader, R> =>
   Effect.withFiber((fiber) => {
     const deadline = fiber.getRef(Current)
     if (deadline === undefined) return wait
     return RunningClock.timeoutOrElse(wait, {
-      duration: Math.max(0, deadline.remainingMillis() - sparePart * deadline.timeoutMillis),
+      duration: deadline.remainingMillis(),
       orElse: () => Effect.fail(deadline.failure())
     })
   })

@@ -1,24 +1,17 @@
 /** SPEC §9: a node answers a write within one time-out of its arrival, and never proposes it later. */
 import { describe, expect, it, vi } from "@effect/vitest"
 import * as Clock from "effect/Clock"
-import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
-import * as Layer from "effect/Layer"
 import * as RpcClient from "effect/rpc/RpcClient"
 import * as Failure from "../../../src/domain/api/Failure.ts"
 import * as KvFrame from "../../../src/domain/api/KvFrame.ts"
 import { GroupCommit } from "../../../src/domain/engine/GroupCommit.ts"
-import { ByteBudget, ConnectionBudget } from "../../../src/domain/shares/ByteBudget.ts"
 import { Kv, KvStore, LeaseId, Leases } from "../../../src/index.ts"
-import { OwnNode } from "../../../src/layers/node/OwnNode.ts"
-import { endlessRooms, ResponseBudget } from "../../../src/layers/rpc/ResponseBudget.ts"
-import { RequestRoom } from "../../../src/layers/runtime/RequestRoom.ts"
 import * as WriteDeadline from "../../../src/layers/runtime/WriteDeadline.ts"
 import { start } from "../../support/Fibers.ts"
 import { elected, inTime, until } from "../../support/FrontedCluster.ts"
 import { text } from "../../support/NodeCalls.ts"
-import { quietNode } from "../../support/QuietNode.ts"
 
 const timeoutMillis = 10_000
 
@@ -204,39 +197,3 @@ it.effect("the wait for a leader counts towards the time-out of the proposal", (
     expect(millis).toBeLessThanOrEqual(timeoutMillis)
   })
 )
-
-describe.each(["a frame", "a single transaction"])("%s that waits for memory", (kind) => {
-  it.effect("fails as not applied in time, and is not applied once memory is free", () =>
-    Effect.gen(function* () {
-      const node = yield* Layer.build(quietNode())
-      const budget = new ByteBudget({ connection: 2 ** 20, node: 2 ** 20 })
-      const other = new RequestRoom(budget, new ConnectionBudget())
-      yield* other.take(2 ** 20)
-      const written = new RequestRoom(budget, new ConnectionBudget())
-      const rpc = yield* Context.get(node, OwnNode).connect
-      const key = text("k")
-      const txn = {
-        compares: [],
-        onSuccess: [
-          { _tag: "Put", key, value: key },
-          { _tag: "Get", key: text("other") }
-        ],
-        onFailure: []
-      } as const
-      const writes = [writeOf({ _tag: "Txn", ...txn })]
-      const request: Effect.Effect<unknown, unknown> =
-        kind === "a frame" ? rpc.KvWriteAll({ writes }) : rpc.KvTxn(txn)
-      const call = yield* timed(
-        0,
-        Effect.provideService(request, ResponseBudget, { ...endlessRooms, written })
-      )
-      // The rest of the time-out would be needed for the commit.
-      expect(yield* inTime(Fiber.join(call))).toEqual(["notApplied", 0.9 * timeoutMillis])
-      other.settle(0)
-      expect([budget.bytesTaken, yield* Context.get(node, KvStore).get(key)]).toEqual([
-        0,
-        undefined
-      ])
-    })
-  )
-})

@@ -10,6 +10,7 @@ import * as Stream from "effect/Stream"
 import * as Limits from "../../../src/domain/Limits.ts"
 import type { Raft } from "../../../src/domain/raft/Raft.ts"
 import { defaults } from "../../../src/layers/node/NodeConfigLive.ts"
+import * as Kv from "../../../src/layers/program/Kv.ts"
 import * as KvPages from "../../../src/layers/program/KvPages.ts"
 import { AccessAdmin } from "../../../src/services/administration/AccessAdmin.ts"
 import { EncryptionAdmin } from "../../../src/services/encryption/EncryptionAdmin.ts"
@@ -20,7 +21,7 @@ import type { NodeServices } from "../../support/TestCluster.ts"
 import * as Planted from "../Planted.ts"
 import * as Program from "../Program.ts"
 import { World } from "../World.ts"
-import { FleetClient, type Parts, pin } from "./FleetClient.ts"
+import { FleetClient, largeKey, type Parts, pin } from "./FleetClient.ts"
 import { type FaultKind, faultKinds, faults } from "./FleetFaults.ts"
 import { FleetHistory, type Span } from "./FleetHistory.ts"
 import { SocketNetwork } from "./SocketNetwork.ts"
@@ -117,6 +118,7 @@ const run = Effect.fnUntraced(function* (parts: Parts, plan: Plan) {
   yield* atLeader(EncryptionAdmin.use((admin) => admin.enableStorageEnvelope))
   const grant = { name: "fleet", role: "write", prefix: new Uint8Array(0), pin } as const
   yield* atLeader(AccessAdmin.use(({ add }) => add(grant)))
+  yield* atLeader(Kv.put(largeKey, "v".repeat(100_000)))
 
   const leader = cluster.readyLeader()!
   const followers = names.filter((name) => name !== leader)

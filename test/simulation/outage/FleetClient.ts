@@ -30,6 +30,8 @@ const lockTtl = "5 minutes"
 /** A holder gives up a write after this time. */
 const patienceMillis = 1_000
 
+/** Only a write that can return a large value waits for memory. */
+export const largeKey = "large"
 const wideGets = ["a", "b", "c", "d"].map((key) => KvOperation.get(key))
 
 type Call = Effect.Effect<{ readonly revision: number }, unknown, KvStore>
@@ -43,7 +45,10 @@ const calls = {
       onFailure: [KvOperation.get(key)]
     }),
   wide: ({ key, value }: Write): Call =>
-    Kv.txn({ onSuccess: [KvOperation.put(key, value), ...wideGets] })
+    Kv.txn({
+      onSuccess: [KvOperation.put(key, value), ...wideGets],
+      onFailure: [KvOperation.get(largeKey)]
+    })
 }
 
 export interface Parts {

@@ -1,0 +1,120 @@
+/** SPEC §9: a write with gets on a node whose memory for results is taken. */
+import { describe, expect, it } from "@effect/vitest"
+import * as Context from "effect/Context"
+import * as Effect from "effect/Effect"
+import * as Fiber from "effect/Fiber"
+import * as Layer from "effect/Layer"
+import * as TestClock from "effect/testing/TestClock"
+import * as KvFrame from "../../../src/domain/api/KvFrame.ts"
+import { ByteBudget, ConnectionBudget } from "../../../src/domain/shares/ByteBudget.ts"
+import { KvStore } from "../../../src/index.ts"
+import { OwnNode } from "../../../src/layers/node/OwnNode.ts"
+import { endlessRooms, ResponseBudget } from "../../../src/layers/rpc/ResponseBudget.ts"
+import { RequestRoom } from "../../../src/layers/runtime/RequestRoom.ts"
+import { settled, start } from "../../support/Fibers.ts"
+import { inTime } from "../../support/FrontedCluster.ts"
+import { text } from "../../support/NodeCalls.ts"
+import { quietNode } from "../../support/QuietNode.ts"
+
+const mebibyte = 2 ** 20
+const putOf = (value: string) => ({ _tag: "Put", key: text("k"), value: text(value) }) as const
+
+const busyNode = Effect.fnUntraced(function* (kind: string) {
+  const node = yield* Layer.build(quietNode())
+  const store = Context.get(node, KvStore)
+  const rpc = yield* Context.get(node, OwnNode).connect
+  yield* inTime(store.put(text("large"), new Uint8Array(100_000)))
+  const budget = new ByteBudget({ connection: mebibyte, node: mebibyte })
+  const spare = new ByteBudget({ connection: mebibyte, node: mebibyte })
+  spare.takeNow(new ConnectionBudget(), mebibyte - 50_000)
+  const other = new RequestRoom(budget, new ConnectionBudget())
+  yield* other.take(mebibyte)
+  const connection = new ConnectionBudget()
+  /** Starts a request, which ends with "applied" or the tag of its failure. */
+  const send = (request: Effect.Effect<unknown, { readonly _tag: string }>) =>
+    request.pipe(
+      Effect.provideService(ResponseBudget, {
+        ...endlessRooms,
+        written: new RequestRoom(budget, connection),
+        unforeseen: new RequestRoom(spare, new ConnectionBudget())
+      }),
+      Effect.match({ onSuccess: () => "applied", onFailure: ({ _tag }) => _tag }),
+      start,
+      Effect.tap(settled)
+    )
+  const frameOf = (command: KvFrame.Write["command"]) =>
+    Effect.flatMap(
+      rpc.KvWriteAll({
+        writes: [{ command, content: KvFrame.contentOf(command), session: undefined }]
+      }),
+      ({ answers: [answer] }) => (answer instanceof Error ? Effect.fail(answer) : Effect.void)
+    )
+  return {
+    budget,
+    free: Effect.sync(() => other.settle(0)),
+    store,
+    stored: Effect.map(store.get(text("k")), (found) => found && String(Buffer.from(found.value))),
+    put: (value: string) => send(frameOf(putOf(value))),
+    /** Puts `value`, and reads `key`. */
+    transact: (value: string, key: string) => {
+      const txn = {
+        compares: [],
+        onSuccess: [putOf(value), { _tag: "Get", key: text(key) }],
+        onFailure: []
+      } as const
+      return send(kind === "a frame" ? frameOf({ _tag: "Txn", ...txn }) : rpc.KvTxn(txn))
+    }
+  }
+})
+
+describe.each(["a frame", "a single transaction"])("%s", (kind) => {
+  it.effect("begins at once if its values are small", () =>
+    Effect.gen(function* () {
+      const { transact } = yield* busyNode(kind)
+      expect(yield* inTime(Fiber.join(yield* transact("1", "missing")), 500)).toBe("applied")
+    })
+  )
+
+  it.effect(
+    "waits for its largest possible result if a value is large, and nothing overtakes it",
+    () =>
+      Effect.gen(function* () {
+        const { budget, free, put, stored, transact } = yield* busyNode(kind)
+        const calls = [
+          yield* transact("1", "large"),
+          yield* transact("2", "missing"),
+          yield* put("3")
+        ]
+        yield* TestClock.adjust(5_000)
+        expect(yield* stored).toBeUndefined()
+        yield* free
+        expect(yield* inTime(Fiber.joinAll(calls))).toEqual(["applied", "applied", "applied"])
+        expect([yield* stored, budget.bytesTaken]).toEqual(["3", mebibyte])
+      })
+  )
+
+  it.effect("fails as not applied in time, together with the writes behind it", () =>
+    Effect.gen(function* () {
+      const { budget, free, put, stored, transact } = yield* busyNode(kind)
+      const first = yield* transact("1", "large")
+      yield* TestClock.adjust(500)
+      const calls = [first, yield* put("2"), yield* transact("3", "large")]
+      yield* TestClock.adjust(8_499)
+      expect(first.pollUnsafe()).toBeUndefined()
+      expect(yield* inTime(Fiber.joinAll(calls), 100)).toEqual(Array(3).fill("NotLeader"))
+      yield* Effect.andThen(free, settled)
+      expect([yield* stored, budget.bytesTaken]).toEqual([undefined, 0])
+    })
+  )
+
+  it.effect("has an unknown outcome if its value has grown, and the result finds no memory", () =>
+    Effect.gen(function* () {
+      const { free, store, stored, transact } = yield* busyNode(kind)
+      const calls = [yield* transact("1", "large"), yield* transact("2", "grows")]
+      yield* inTime(store.put(text("grows"), new Uint8Array(60_000)))
+      yield* free
+      expect(yield* inTime(Fiber.joinAll(calls))).toEqual(["applied", "ProposalTimedOut"])
+      expect(yield* stored).toBe("2")
+    })
+  )
+})
