@@ -3,7 +3,7 @@ import * as Layer from "effect/Layer"
 import * as References from "effect/References"
 import { KekProviderNone, MemoryDisk, NodeName, Sealog } from "../../src/index.ts"
 
-export const quietNode = () =>
-  Sealog.layerKvMemory({ disk: new MemoryDisk(), nodeName: NodeName.make("n1") }).pipe(
+export const quietNode = (disk = new MemoryDisk()) =>
+  Sealog.layerKvMemory({ disk, nodeName: NodeName.make("n1") }).pipe(
     Layer.provide([KekProviderNone.layer, Layer.succeed(References.MinimumLogLevel, "None")])
   )

@@ -1,25 +1,29 @@
 /**
  * Finds the memory for the results of writes with gets, within the write's deadline (SPEC §9).
  *
- * A write reserves its largest possible result, which is far more than most results need. So if that memory is
- * taken, a write whose values are small now begins without it, and only a write with large values waits.
+ * A write reserves its largest possible result, which is far more than most results need. So if that memory
+ * is taken, a write whose values are small now reserves only their size, from a separate budget.
  * Proof: `test/layers/rpc/ResultRoom.test.ts`.
  */
 import * as Effect from "effect/Effect"
 import type * as KvFrame from "../../domain/api/KvFrame.ts"
 import { type NotLeader, ProposalTimedOut } from "../../domain/engine/Errors.ts"
+import * as Expiry from "../../domain/expiry/Expiry.ts"
 import type { Pin } from "../../domain/Ids.ts"
 import { invariant } from "../../domain/Invariant.ts"
 import * as Limits from "../../domain/Limits.ts"
 import type { Together } from "../../services/requests/KvStore.ts"
+import { RequestCaller } from "../../services/rpc/RequestCaller.ts"
 import * as RunningClock from "../runtime/RunningClock.ts"
 import * as WriteDeadline from "../runtime/WriteDeadline.ts"
 import { type RequestRooms, ResponseBudget } from "./ResponseBudget.ts"
 
 type Command = KvFrame.Write["command"]
 
-/** The most that the values of one request may have, for it to begin without a reservation. */
+/** The most that the values of one request may have, for it to reserve only their size. */
 const smallBytesMax = 64 * Limits.kibibyte
+/** The client's limit on waiting writes already counts this much for each write. */
+const overheadBytes = Limits.kibibyte
 /**
  * The part of a write's time-out that its wait must leave. Otherwise a long queue would grant memory only to
  * writes that have no time left to be committed.
@@ -30,25 +34,27 @@ export interface Request<A, E> {
   readonly write: () => Effect.Effect<A, E>
   /** The size of the largest possible result. */
   readonly bytesMax: number
-  /** Estimates the size of the result from the stored values. */
-  readonly likelyBytes: () => number
+  readonly commands: () => ReadonlyArray<Command>
+  readonly store: Together | undefined
   readonly bytesOf: (result: A) => number
-  /** Returns the answer that replaces a result for which there is no memory. */
+  /** Returns the answer that replaces a result that has outgrown its estimate, and finds no memory. */
   readonly orElse: (result: A, failure: ProposalTimedOut) => Effect.Effect<A, E>
   readonly caller?: Pin | undefined
 }
 
-/** Estimates the values that a write returns. A value that it puts counts too, as others may put it first. */
-export function likelyBytesOf(store: Together | undefined, command: Command): number {
-  if (command._tag !== "Txn") return 0
-  const operations = [...command.onSuccess, ...command.onFailure]
-  const keys = operations.filter(({ _tag }) => _tag === "Get").map(({ key }) => key)
-  const putBytes = operations.reduce(
-    (sum, each) => sum + ("value" in each ? each.value.length : 0),
+/** Estimates the values that the writes return. Any of them may be a value that one of the writes puts. */
+function likelyBytesOf({
+  commands,
+  store
+}: Pick<Request<unknown, unknown>, "commands" | "store">): number {
+  const parts = commands().flatMap(Expiry.partsOf)
+  const putBytes = parts.reduce(
+    (most, part) => Math.max(most, "value" in part ? part.value.length : 0),
     0
   )
-  return keys.reduce(
-    (sum, key) => sum + Math.max(putBytes, store?.storedBytesOf(key) ?? Limits.valueBytesMax),
+  const bytesOf = (key: Uint8Array) => store?.storedBytesOf(key) ?? Limits.valueBytesMax
+  return parts.reduce(
+    (sum, { _tag, key }) => sum + (_tag === "Get" ? Math.max(putBytes, bytesOf(key)) : 0),
     0
   )
 }
@@ -57,21 +63,23 @@ export function likelyBytesOf(store: Together | undefined, command: Command): nu
 export const run = <A, E>(request: Request<A, E>): Effect.Effect<A, E | NotLeader> =>
   Effect.withFiber((fiber): Effect.Effect<A, E | NotLeader> => {
     const { bytesMax, caller, write } = request
-    const { unforeseen, written } = fiber.getRef(ResponseBudget)
+    const { estimated, written } = fiber.getRef(ResponseBudget)
     if (written.takeNow(bytesMax, caller)) return write()
     const deadline = fiber.getRef(WriteDeadline.Current)
     invariant(deadline !== undefined, "a write from a connection has a deadline")
-    if (bytesMax === 0 || request.likelyBytes() > smallBytesMax)
+    const likelyBytes = written.takeNow(0, caller)
+      ? likelyBytesOf(request)
+      : Number.POSITIVE_INFINITY
+    if (likelyBytes > smallBytesMax || !estimated.takeNow(likelyBytes))
       return Effect.flatMap(wait(written, bytesMax, caller, deadline), write)
-    const writing = written.takeNow(0, caller)
-      ? write()
-      : Effect.flatMap(wait(written, 0, caller, deadline), write)
-    // A value may have grown. The client then retries, and its session returns the result.
-    return Effect.flatMap(writing, (result) =>
-      unforeseen.takeNow(Math.min(request.bytesOf(result), bytesMax))
+    // An embedded member writes as the operator. It has no session from which a retry could get the result.
+    if (fiber.getRef(RequestCaller)._tag === "Operator") return write()
+    return Effect.flatMap(write(), (result) => {
+      const grownBytes = Math.min(request.bytesOf(result), bytesMax) - likelyBytes - overheadBytes
+      return grownBytes <= 0 || estimated.takeNow(grownBytes)
         ? Effect.succeed(result)
         : request.orElse(result, new ProposalTimedOut({ timeoutMillis: deadline.timeoutMillis }))
-    )
+    })
   })
 
 /** A late write takes the caller's other waiting writes along, or they would overtake its retry. */

@@ -7,10 +7,11 @@ import * as Layer from "effect/Layer"
 import * as TestClock from "effect/testing/TestClock"
 import * as KvFrame from "../../../src/domain/api/KvFrame.ts"
 import { ByteBudget, ConnectionBudget } from "../../../src/domain/shares/ByteBudget.ts"
-import { KvStore } from "../../../src/index.ts"
+import { KvStore, MemoryDisk } from "../../../src/index.ts"
 import { OwnNode } from "../../../src/layers/node/OwnNode.ts"
 import { endlessRooms, ResponseBudget } from "../../../src/layers/rpc/ResponseBudget.ts"
 import { RequestRoom } from "../../../src/layers/runtime/RequestRoom.ts"
+import { RequestCaller } from "../../../src/services/rpc/RequestCaller.ts"
 import { settled, start } from "../../support/Fibers.ts"
 import { inTime } from "../../support/FrontedCluster.ts"
 import { text } from "../../support/NodeCalls.ts"
@@ -19,8 +20,12 @@ import { quietNode } from "../../support/QuietNode.ts"
 const mebibyte = 2 ** 20
 const putOf = (value: string) => ({ _tag: "Put", key: text("k"), value: text(value) }) as const
 
-const busyNode = Effect.fnUntraced(function* (kind: string) {
-  const node = yield* Layer.build(quietNode())
+const busyNode = Effect.fnUntraced(function* (
+  kind: string,
+  caller: "Anybody" | "Operator" = "Anybody"
+) {
+  const disk = new MemoryDisk()
+  const node = yield* Layer.build(quietNode(disk))
   const store = Context.get(node, KvStore)
   const rpc = yield* Context.get(node, OwnNode).connect
   yield* inTime(store.put(text("large"), new Uint8Array(100_000)))
@@ -31,13 +36,18 @@ const busyNode = Effect.fnUntraced(function* (kind: string) {
   yield* other.take(mebibyte)
   const connection = new ConnectionBudget()
   /** Starts a request, which ends with "applied" or the tag of its failure. */
-  const send = (request: Effect.Effect<unknown, { readonly _tag: string }>) =>
+  const send = (
+    request: Effect.Effect<unknown, { readonly _tag: string }>,
+    written = new RequestRoom(budget, connection)
+  ) =>
     request.pipe(
+      Effect.ensuring(Effect.sync(() => written.settle(0))),
       Effect.provideService(ResponseBudget, {
         ...endlessRooms,
-        written: new RequestRoom(budget, connection),
-        unforeseen: new RequestRoom(spare, new ConnectionBudget())
+        written,
+        estimated: new RequestRoom(spare, new ConnectionBudget())
       }),
+      Effect.provideService(RequestCaller, { _tag: caller }),
       Effect.match({ onSuccess: () => "applied", onFailure: ({ _tag }) => _tag }),
       start,
       Effect.tap(settled)
@@ -51,6 +61,7 @@ const busyNode = Effect.fnUntraced(function* (kind: string) {
     )
   return {
     budget,
+    disk,
     free: Effect.sync(() => other.settle(0)),
     store,
     stored: Effect.map(store.get(text("k")), (found) => found && String(Buffer.from(found.value))),
@@ -89,7 +100,7 @@ describe.each(["a frame", "a single transaction"])("%s", (kind) => {
         expect(yield* stored).toBeUndefined()
         yield* free
         expect(yield* inTime(Fiber.joinAll(calls))).toEqual(["applied", "applied", "applied"])
-        expect([yield* stored, budget.bytesTaken]).toEqual(["3", mebibyte])
+        expect([yield* stored, budget.bytesTaken]).toEqual(["3", 0])
       })
   )
 
@@ -107,14 +118,34 @@ describe.each(["a frame", "a single transaction"])("%s", (kind) => {
     })
   )
 
-  it.effect("has an unknown outcome if its value has grown, and the result finds no memory", () =>
+  it.effect("waits if its small values do not fit either, or a large write is in flight", () =>
     Effect.gen(function* () {
-      const { free, store, stored, transact } = yield* busyNode(kind)
-      const calls = [yield* transact("1", "large"), yield* transact("2", "grows")]
-      yield* inTime(store.put(text("grows"), new Uint8Array(60_000)))
-      yield* free
-      expect(yield* inTime(Fiber.joinAll(calls))).toEqual(["applied", "ProposalTimedOut"])
-      expect(yield* stored).toBe("2")
+      for (const bytes of [60_000, 900_000]) {
+        const { disk, free, store, transact } = yield* busyNode(kind)
+        disk.logWriteMillis = 100
+        const put = yield* start(store.put(text("value"), new Uint8Array(bytes)))
+        if (bytes === 60_000) yield* inTime(Fiber.join(put))
+        const call = yield* transact("1", "value")
+        yield* inTime(Effect.sleep(1_000))
+        expect(call.pollUnsafe()).toBeUndefined()
+        yield* free
+        expect(yield* inTime(Fiber.join(call))).toBe("applied")
+      }
     })
+  )
+
+  it.effect.each([
+    ["Anybody", "ProposalTimedOut"],
+    ["Operator", "applied"]
+  ] as const)(
+    "of the caller %s ends as %s if its result outgrows the memory",
+    ([caller, outcome]) =>
+      Effect.gen(function* () {
+        const { disk, store, stored, transact } = yield* busyNode(kind, caller)
+        disk.logWriteMillis = 100
+        yield* start(store.put(text("grows"), new Uint8Array(60_000)))
+        expect(yield* inTime(Fiber.join(yield* transact("1", "grows")))).toBe(outcome)
+        expect(yield* inTime(stored)).toBe("1")
+      })
   )
 })
