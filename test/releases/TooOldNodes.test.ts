@@ -126,7 +126,8 @@ describe("a member", () => {
               ...ProcessCluster.socketOf(place)
             )
             expect(stderr).toMatch(advice)
-            expect(stderr).not.toContain("recover")
+            const status = yield* Process.sealog("status", ...ProcessCluster.socketOf(place))
+            expect(stderr + status.stdout).not.toContain("recover")
           }
 
           yield* Process.stop(upgraded, "SIGTERM")
