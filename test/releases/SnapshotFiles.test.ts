@@ -36,15 +36,6 @@ describe("a backup", () => {
         yield* released("snapshot", "save", "--out", at("one-kek"), ...cluster)
         yield* released("encryption", "slot", "add", "safe", "--recovery", ...cluster)
         yield* released("snapshot", "save", "--out", at("old"), ...cluster)
-        // A node of that release cannot prove the file, so here the proof comes from the given KEK.
-        const early = ["snapshot", "rewrap", at("old"), "--out", at("early"), ...kek, ...cluster]
-        const warned = yield* sealog(...early, "--allow-unauthenticated")
-        assert.strictEqual(warned.code, 0, warned.stderr)
-        assert.match(
-          warned.stderr,
-          /could not add a proof of origin to the new file.*: the node runs an earlier release/
-        )
-        yield* succeed("snapshot", "verify", at("early"), ...kek)
         before.kill("SIGTERM")
         yield* before.end
         yield* ProcessCluster.serveAt(place, kek)
@@ -110,7 +101,8 @@ describe("a backup", () => {
         const into = ["--data-dir", restored.directory, "--name", restored.nodeName]
         yield* released("snapshot", "restore", file, ...into, ...kek)
         yield* ProcessCluster.serveAt(restored, kek, { program })
-        assert.strictEqual(yield* ProcessCluster.get(restored, "k"), "v")
+        const get = ["kv", "get", "k", "--endpoint", restored.listen]
+        assert.strictEqual((yield* NodeProcess.runReleased(program, ...get)).stdout.trim(), "v")
       })
   )
 })

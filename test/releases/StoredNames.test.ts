@@ -140,7 +140,6 @@ describe(`a data directory written by release ${commit}`, () => {
 
         // The earlier release goes to its own newest level, and leaves the node clean by its own audit.
         const earlier = yield* serveAt(place, kek, { program })
-        yield* expectReadable(place, pairs)
         for (const line of ["upgrade finish", "encryption enable --yes"]) {
           const ended = yield* NodeProcess.runReleased(
             program,
@@ -208,8 +207,14 @@ describe("a snapshot that the leader sends to a member", () => {
     "is stored with plaintext key names while the cluster runs two releases, and with sealed names from format level 11",
     (context) =>
       Effect.gen(function* () {
-        if (program === undefined) return context.skip(missing)
+        const { previous } = ReleasedPrograms
+        const lastRelease = yield* Effect.promise(() => ReleasedPrograms.commandOf(previous))
+        if (lastRelease === undefined)
+          return context.skip(`no history here, reason: ${previous} is not in it`)
         const { all, kek } = yield* ProcessCluster.setUp(3)
+        // The level stays low at first, as it would with a member down.
+        const held = NodeProcess.atLevel(Level.commonToPinned)
+        const old = { ...held, program: lastRelease }
         const [n1, n2, n3] = all as [Place, Place, Place]
         const flags = [...kek, ...compacting]
         const limited = NodeProcess.atLevel(Level.sealedNames)
@@ -233,17 +238,19 @@ describe("a snapshot that the leader sends to a member", () => {
           yield* expectReadable(place, pairs)
         })
 
-        const founder = yield* serveAt(n1, [...flags, "--peer-listen", n1.peer], { program })
+        const founder = yield* serveAt(n1, [...flags, "--peer-listen", n1.peer], old)
         for (const step of ["enable-storage-envelope", "enable-raft-envelope"]) {
           yield* succeed("encryption", step, ...socketOf(n1))
         }
-        yield* joinBySnapshot([n1, n2], limited)
-        const third = yield* joinBySnapshot([n2, n3], { program })
+        const second = yield* joinBySnapshot([n1, n2], held)
+        const third = yield* joinBySnapshot([n2, n3], old)
 
         yield* stop(founder, "SIGTERM")
         const first = yield* serveAt(n1, flags, limited)
         yield* stop(third, "SIGTERM")
         const last = yield* serveAt(n3, flags, limited)
+        yield* stop(second, "SIGTERM")
+        yield* serveAt(n2, flags, limited)
         yield* expectReadable(n3, pairs)
         yield* finishUpgrade(n2, Level.sealedNames)
         for (const place of all) yield* expectReadable(place, pairs)

@@ -99,7 +99,7 @@ it.live(
         assert.strictEqual(yield* answerTo(target), "notVouched", `${place.nodeName}, plaintext`)
         assert.strictEqual(yield* answerTo(target, keys), "notVouched", `${place.nodeName}, TLS`)
         const old = { ...keys, ALPNProtocols: ["sealog-peer/1"] }
-        assert.strictEqual(yield* answerTo(target, old), "notVouched", `${place.nodeName}, old TLS`)
+        assert.include((yield* Effect.flip(answerTo(target, old))).message, "no connection with")
       }
       yield* ProcessCluster.put(all, "k", "after")
       const access = yield* sealog("access", "list", ...operator)
