@@ -32,7 +32,7 @@ it.live("every layer of KvStore has the methods of a node's own store", () =>
     const { address, node } = yield* servedNode
     const names = [...methodsOf(Context.get(node, KvStore)).keys()].toSorted()
     const missingIn = (store: Store) => names.filter((name) => !methodsOf(store).get(name))
-    const frames = ["together.getAll", "together.writeAll"]
+    const frames = ["together.getAll", "together.storedBytesOf", "together.writeAll"]
     expect({
       NodeFront: missingIn(yield* Effect.provideContext(storeOf(NodeFront.layer), node)),
       SealogClient: missingIn(yield* storeOf(SealogClient.layer({ endpoints: [address] }))),
@@ -52,14 +52,14 @@ it.live("no wrapper of KvStore skips a method that it must guard, check or copy"
         .map(([name]) => name)
         .toSorted()
     // Only the node's server calls `together`, with decoded bytes.
-    const frames = ["together.getAll", "together.writeAll"]
+    const frames = ["together.getAll", "together.storedBytesOf", "together.writeAll"]
     expect({
       MachineKeys: skippedBy(yield* storeOf(Layer.provide(MachineKeys.guard([]), layer))),
       ByteArguments: skippedBy(ByteArguments.kvStore(own)),
       OwnResults: skippedBy(yield* storeOf(OwnResults.ofNode(layer)))
     }).toEqual({
       // These write nothing.
-      MachineKeys: ["get", "range", "together.getAll"],
+      MachineKeys: ["get", "range", "together.getAll", "together.storedBytesOf"],
       ByteArguments: frames,
       // A put and a delete return no bytes.
       OwnResults: ["delete", "put", ...frames]

@@ -45,12 +45,12 @@ export const setUp = Effect.fnUntraced(function* ({ settings = {}, wrap }: Optio
   const serve = Effect.gen(function* () {
     const admin = yield* AccessAdmin
     const store = yield* KvStore
-    const { getAll, writeAll } = store.together!
+    const { getAll } = store.together!
     // A mark would stop the member for a rebuild.
     Object.assign(yield* DamageMark, { set: () => {} })
     const own = Context.make(KvStore, {
       ...store,
-      together: { writeAll, getAll: wrap?.(getAll) ?? getAll }
+      together: { ...store.together!, getAll: wrap?.(getAll) ?? getAll }
     }).pipe(
       Context.add(AccessAdmin, {
         ...admin,
