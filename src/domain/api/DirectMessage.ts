@@ -15,6 +15,7 @@
  * - 4, answers: a `KvFrame` of answers.
  * - 5, refusal: a `KvFrame` with one failure. None of the calls was started.
  * - 6, defect: text in UTF-8. The outcome of the calls is unknown.
+ * - 9, writes `withExpiry`: like 1. Only a node that announces a protocol number accepts this kind.
  *
  * The messages of watches (SPEC §22) have a count instead of the id, and then that many ids of watches:
  * - 7, changes: the ids, then one `ChangeFrame` for all these watches.
@@ -27,7 +28,11 @@ import { frameBytesOf } from "./FrameCollector.ts"
 import * as KvFrame from "./KvFrame.ts"
 
 export type Request = { readonly id: number } & (
-  | { readonly _tag: "Writes"; readonly writes: ReadonlyArray<KvFrame.Write> }
+  | {
+      readonly _tag: "Writes"
+      readonly writes: ReadonlyArray<KvFrame.Write>
+      readonly withExpiry?: boolean
+    }
   | {
       readonly _tag: "Gets"
       readonly keys: ReadonlyArray<Uint8Array>
@@ -72,7 +77,8 @@ const kinds = {
   Refusal: 5,
   Defect: 6,
   Changes: 7,
-  Acknowledgement: 8
+  Acknowledgement: 8,
+  WritesWithExpiry: 9
 } as const
 const getFlags = { stale: 1, withExpiry: 2, all: 3 } as const
 const headerBytes = 5
@@ -88,7 +94,7 @@ export function encode(message: DirectMessage): Buffer {
   for (; length >= 0x80; length >>>= 7) writer.u8((length & 0x7f) | 0x80)
   writer
     .u8(length)
-    .u8(kinds[message._tag])
+    .u8(kinds[message._tag === "Writes" && message.withExpiry ? "WritesWithExpiry" : message._tag])
     .u32("ids" in message ? ids.length : message.id)
   for (const id of ids) writer.u32(id)
   if (message._tag === "Gets")
@@ -119,8 +125,8 @@ function bodyOf(message: DirectMessage): Uint8Array {
 /** Decodes a message as {@link Splitter} returns it. Keys, values and results are views of `bytes`. */
 export function decode(bytes: Uint8Array): Decoded<DirectMessage> {
   const reader = new ByteReader("direct message", bytes)
-  const kind = reader.choice(kinds.Writes, kinds.Acknowledgement, "unknownTag")
-  if (kind >= kinds.Changes) {
+  const kind = reader.choice(kinds.Writes, kinds.WritesWithExpiry, "unknownTag")
+  if (kind === kinds.Changes || kind === kinds.Acknowledgement) {
     const ids = Array.from({ length: reader.within("u32", 1, idsMax) }, () => reader.u32())
     return reader.end(
       kind === kinds.Changes
@@ -136,7 +142,13 @@ export function decode(bytes: Uint8Array): Decoded<DirectMessage> {
   const body = reader.rest()
   switch (kind) {
     case kinds.Writes:
-      return Result.map(KvFrame.decodeWrites(body), (writes) => ({ _tag: "Writes", id, writes }))
+    case kinds.WritesWithExpiry:
+      return Result.map(KvFrame.decodeWrites(body), (writes) => ({
+        _tag: "Writes",
+        id,
+        writes,
+        ...(kind === kinds.WritesWithExpiry && { withExpiry: true })
+      }))
     case kinds.Gets:
       return Result.map(KvFrame.decodeKeys(body), (keys) => ({
         _tag: "Gets",

@@ -19,8 +19,10 @@ const denials = {
     `access denied for ${name}: this request requires the role ${missing}`,
   prefix: ({ missing, name }: Denial) =>
     `${name} may use only keys that begin with ${JSON.stringify(missing)}`,
-  lease: ({ name }: Denial) =>
-    `the lease does not belong to ${name}; create a new lease with this access file, and use the new lease instead`,
+  lease: ({ missing, name }: Denial) =>
+    missing === undefined
+      ? `the lease does not belong to ${name}; create a new lease with this access file, and use the new lease instead`
+      : "the key was not changed, because it has the lease of another client; to change the key and make it permanent, pass `keepExpiry: false`",
   members: () =>
     "only members of the cluster may send this request; send it from a program that runs an embedded Sealog node",
   operator: () =>
@@ -49,6 +51,7 @@ export class AccessDenied extends ReadableError.WithSchema<AccessDenied>()("Acce
    * A detail whose meaning depends on `reason`:
    * - `role`: the role that the request requires.
    * - `prefix`: the client's key prefix.
+   * - `lease`: "keepExpiry", if `modify` or `upsert` tried to keep the key's lease.
    * - `noStore`: the prefix of the keys that the embedding program manages.
    */
   missing: Schema.optionalKey(Schema.String)

@@ -6,11 +6,11 @@
  */
 import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"
-import type * as KvFrame from "../../domain/api/KvFrame.ts"
+import * as KvFrame from "../../domain/api/KvFrame.ts"
 import * as Expiry from "../../domain/expiry/Expiry.ts"
 import * as Command from "../../domain/kv/Command.ts"
 import * as KvErrors from "../../domain/kv/Errors.ts"
-import * as KvResult from "../../domain/kv/Result.ts"
+import type * as KvResult from "../../domain/kv/Result.ts"
 import * as Txn from "../../domain/kv/Txn.ts"
 import * as Limits from "../../domain/Limits.ts"
 import * as LeaseErrors from "../../domain/lease/Errors.ts"
@@ -26,13 +26,14 @@ import type {
 type Tag = KvResult.KvResult["_tag"]
 type ResultOf<T extends Tag> = Extract<KvResult.KvResult, { readonly _tag: T }>
 type Fields<T extends Tag> = Omit<ResultOf<T>, "_tag">
-type TxnReadOptions = Pick<ReadOptions, "atLeast" | "room">
+type TxnReadOptions = Pick<ReadOptions, "atLeast" | "room" | "withExpiry">
 
 export interface Options<E, F> {
   /** Runs a write that is within the limits, and returns the state machine's encoded result. */
   readonly write: (
     command: KvFrame.Write["command"],
-    session: WriteOptions["session"]
+    session: WriteOptions["session"],
+    withExpiry: boolean | undefined
   ) => Effect.Effect<Uint8Array, E>
   /** Runs a transaction that only reads. */
   readonly read: (txn: TxnOptions, options: TxnReadOptions) => Effect.Effect<KvResult.KvResult, F>
@@ -94,8 +95,8 @@ export function make<E, F>({ mismatch, read, write }: Options<E, F>): WriteMetho
             read(command as TxnOptions, { atLeast: options?.atLeast, room: options?.room }),
             (result) => fieldsOf(tag, result)
           )
-        : Effect.flatMap(write(command, options?.session), (bytes) =>
-            fieldsOf(tag, Result.getOrUndefined(KvResult.decode(bytes)))
+        : Effect.flatMap(write(command, options?.session, options?.withExpiry), (bytes) =>
+            fieldsOf(tag, Result.getOrUndefined(KvFrame.decodeResult(bytes, options?.withExpiry)))
           )
     ) as Effect.Effect<Fields<T>, Failure>
   return {

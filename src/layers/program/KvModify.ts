@@ -1,16 +1,19 @@
 /**
- * Changes a stored value by compare-and-swap, so that no concurrent write is lost.
+ * Changes a stored value by compare-and-swap, so that no concurrent write is lost. The key keeps its deadline
+ * or its lease, unless the caller names another lifetime.
  *
  * Callers that use the same `KvStore` take turns to change a key. Otherwise n concurrent callers would
  * conflict, and make about n² attempts. An attempt whose outcome is unknown is never repeated.
- * Proof: `test/layers/program/KvValuesModify.test.ts`.
+ * Proof: `test/layers/program/KvValuesModify.test.ts`, `test/layers/program/KeptLifetime.test.ts`.
  */
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
+import * as Random from "effect/Random"
 import * as Schema from "effect/Schema"
 import * as Semaphore from "effect/Semaphore"
 import * as FailureMeaning from "../../domain/api/FailureMeaning.ts"
 import { type LeaderLost, NotLeader } from "../../domain/engine/Errors.ts"
+import { AccessDenied } from "../../domain/grants/Errors.ts"
 import type { StoredValue } from "../../domain/machine/ValueStore.ts"
 import * as ReadableError from "../../domain/ReadableError.ts"
 import { UpgradeUnfinished } from "../../domain/watch/Errors.ts"
@@ -18,7 +21,6 @@ import type { KvStore } from "../../services/requests/KvStore.ts"
 import * as CallerGuard from "../decorators/CallerGuard.ts"
 import * as ExpiringWrites from "../decorators/ExpiringWrites.ts"
 import { isAbsent } from "../decorators/OptionArguments.ts"
-import * as WarnOnce from "../decorators/WarnOnce.ts"
 import * as KvSwap from "./KvSwap.ts"
 
 /** Every attempt of `modify` or `upsert` conflicted with another writer. This call changed nothing. */
@@ -127,24 +129,23 @@ export interface Options extends ExpiringWrites.LifetimeOptions {
   readonly keepExpiry?: boolean | undefined
 }
 
-/** Fails if the lifetime must be kept, but the store does not report it. */
-function lifetimeAfter(
-  entry: StoredValue | undefined,
-  options: Options
-): Effect.Effect<ExpiringWrites.LifetimeOptions, UpgradeUnfinished> {
-  if (entry === undefined || !options.keepExpiry) return Effect.succeed(options)
-  return entry.lease === undefined
+const keepsLifetime = ({ expiresAt, keepExpiry, lease, ttl }: Options): boolean =>
+  keepExpiry ?? [expiresAt, lease, ttl].every(isAbsent)
+
+/** Fails if the caller has asked to keep the lifetime, but a custom store does not report it. */
+const lifetimeOf = (
+  { expiresAt, lease }: StoredValue,
+  { keepExpiry }: Options
+): Effect.Effect<ExpiringWrites.LifetimeOptions, UpgradeUnfinished> =>
+  lease === undefined && keepExpiry
     ? Effect.fail(new UpgradeUnfinished({}))
-    : Effect.succeed({ lease: entry.lease ?? undefined, expiresAt: entry.expiresAt })
-}
+    : Effect.succeed({ lease: lease ?? undefined, expiresAt })
 
-/** Whether the caller has said nothing about the key's lifetime. */
-const isLifetimeOmitted = ({ expiresAt, keepExpiry, lease, ttl }: Options): boolean =>
-  keepExpiry === undefined && [expiresAt, lease, ttl].every(isAbsent)
-
-const warnOnce = WarnOnce.make()
-const deadlineRemoved =
-  "modify or upsert removed the deadline of a key, which is now permanent; pass `keepExpiry: true` to keep the deadline, or `keepExpiry: false` if you mean to remove it"
+/** The node does not know that the lease is the key's, and not the caller's choice. */
+const ofKeptLease = <E>(failure: E): E | AccessDenied =>
+  failure instanceof AccessDenied && failure.reason === "lease"
+    ? new AccessDenied({ reason: "lease", missing: "keepExpiry" })
+    : failure
 
 export interface Replacement<A> {
   readonly bytes: Uint8Array
@@ -168,29 +169,28 @@ export const run = <A, E, R>(
           store,
           key,
           Effect.fnUntraced(function* (observe) {
-            const needsLifetime = Boolean(options.keepExpiry)
-            const mayWarn = isLifetimeOmitted(options)
-            const read = () => observe(store.get(key, { withExpiry: needsLifetime || mayWarn }))
+            const withExpiry = keepsLifetime(options)
+            const read = () => observe(store.get(key, { withExpiry }))
             let entry = yield* read()
-            let hadDeadline = false
             for (let attempt = 0; attempt < attemptsMax; attempt++) {
-              // An entry from a transaction does not show its deadline, so an earlier read counts too.
-              hadDeadline = entry !== undefined && (hadDeadline || entry.expiresAt !== undefined)
               const replacement = yield* Effect.provideService(change(entry), IsChanging, true)
               if (replacement === undefined) return undefined
-              const write = ExpiringWrites.putOf(
-                key,
-                replacement.bytes,
-                yield* lifetimeAfter(entry, options)
-              )
-              const { current, succeeded } = yield* KvSwap.attempt(store, {
+              const kept = withExpiry ? entry : undefined
+              const lifetime = kept === undefined ? options : yield* lifetimeOf(kept, options)
+              const swap = KvSwap.attempt(store, {
                 entry,
-                needsLifetime,
-                write,
+                needsLifetime: withExpiry,
+                write: ExpiringWrites.putOf(key, replacement.bytes, lifetime),
                 transact: (txn) => observe(ExpiringWrites.txn(store, txn))
               })
-              if (succeeded && mayWarn && hadDeadline) yield* warnOnce(store, deadlineRemoved)
+              const { current, succeeded } = yield* kept?.lease
+                ? Effect.mapError(swap, ofKeptLease)
+                : swap
               if (succeeded) return replacement.result
+              // A node of 1.13.0 returns no lifetime. Writers that all read again stay in step, and the same
+              // one would win every time. Extra reads break the step, and need no clock.
+              if (current === undefined && attempt >= 2)
+                yield* Effect.replicateEffect(read(), yield* Random.nextIntBetween(0, 3))
               entry = yield* current ?? read()
             }
             return yield* new KeyContended({ attemptCount: attemptsMax })

@@ -27,9 +27,12 @@ export interface Attempt<Write, E> {
   readonly entry: StoredValue | undefined
   readonly write: Write
   readonly transact: (
-    txn: Omit<TxnOptions, "onSuccess"> & { readonly onSuccess: ReadonlyArray<Write> }
+    txn: Omit<TxnOptions, "onSuccess"> & {
+      readonly onSuccess: ReadonlyArray<Write>
+      readonly withExpiry?: boolean
+    }
   ) => Effect.Effect<Omit<TxnDone, "_tag">, E>
-  /** Set this if the next attempt needs the key's lifetime, which a transaction does not return. */
+  /** Set this if the next attempt needs the key's lifetime. */
   readonly needsLifetime?: boolean
 }
 
@@ -49,10 +52,14 @@ export function attempt<Write extends AnyOperation, E>(
   const { key } = write
   const name = keyText(key)
   const revision = entry?.revision ?? (0 as Revision)
+  const get = {
+    onFailure: [{ _tag: "Get", key }],
+    ...(needsLifetime && { withExpiry: true })
+  } as const
   const response = transact({
     compares: [{ _tag: "Revision", key, operator: "equal", revision }],
     onSuccess: [write],
-    onFailure: contended.has(name) && !needsLifetime ? [{ _tag: "Get", key }] : []
+    ...(contended.has(name) ? get : { onFailure: [] })
   })
   return Effect.map(response, ({ results: [result], succeeded }) => {
     const remainingCount = succeeded ? (contended.get(name) ?? 0) - 1 : successesMin
@@ -60,9 +67,8 @@ export function attempt<Write extends AnyOperation, E>(
     if (remainingCount > 0) contended.set(name, remainingCount)
     if (contended.size > contendedKeysMax) contended.delete(contended.keys().next().value!)
     if (succeeded || result === undefined) return { succeeded }
-    return {
-      succeeded,
-      current: Effect.succeed(result._tag === "Found" ? result.found : undefined)
-    }
+    const found = result._tag === "Found" ? result.found : undefined
+    if (needsLifetime && found !== undefined && found.lease === undefined) return { succeeded }
+    return { succeeded, current: Effect.succeed(found) }
   })
 }

@@ -19,7 +19,8 @@ const messages: ReadonlyArray<DirectMessage.DirectMessage> = [
   { _tag: "Refusal", id: 3, failure: new NotLeader({ leader: 2 }) },
   { _tag: "Defect", id: 4, cause: "é" },
   { _tag: "Changes", ids: [1, 2], frame: Buffer.of(9) },
-  { _tag: "Acknowledgement", ids: [2] }
+  { _tag: "Acknowledgement", ids: [2] },
+  { _tag: "Writes", id: 5, writes: [putOf("k", Buffer.of(1))], withExpiry: true }
 ]
 
 describe("a direct message, which carries puts and gets beside RPC on the same connection,", () => {

@@ -13,6 +13,7 @@ import * as Tracer from "effect/Tracer"
 import {
   ClusterOperations,
   ConnectionLost,
+  connect,
   type GrantAccessOptions,
   type GrantAccessResult,
   grantAccess,
@@ -62,6 +63,24 @@ const listed = ClusterOperations.use(({ accessList }) =>
 )
 
 describe("a tenant", () => {
+  it.live("is told of `keepExpiry: false` if it modifies a key under another client's lease", () =>
+    Effect.gen(function* () {
+      const member = yield* started
+      const { access } = yield* member.grant(acme)
+      const other = yield* member.grant({ ...acme, name: "other" })
+      yield* Effect.promise(async () => {
+        await using client = await connect({ access: Redacted.value(access) })
+        await using owner = await connect({ access: Redacted.value(other.access) })
+        const { leaseId: lease } = await owner.leases.grant("1 hour")
+        await owner.put("acme/a", "1", { lease })
+        await expect(client.modify("acme/a", () => "2")).rejects.toThrow("`keepExpiry: false`")
+        await expect(client.modify("acme/a", () => "2", { lease })).rejects.toThrow("new lease")
+        expect(await owner.modify("acme/a", (text) => `${text}!`)).toBe("1!")
+        expect(await client.modify("acme/a", () => "2", { keepExpiry: false })).toBe("2")
+      })
+    })
+  )
+
   it.live.each(["member", "SOCKET", "administrator"])(
     "can use only its prefix, and only until its access is revoked (through the %s)",
     (way) =>

@@ -2,8 +2,6 @@
 import { describe, expect, it } from "@effect/vitest"
 import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
-import * as Logger from "effect/Logger"
-import * as References from "effect/References"
 import * as Schema from "effect/Schema"
 import {
   Kv,
@@ -17,7 +15,6 @@ import {
 } from "../../../src/index.ts"
 import { attemptsMax } from "../../../src/layers/program/KvModify.ts"
 import { successesMin } from "../../../src/layers/program/KvSwap.ts"
-import { LogLines } from "../../support/LogLines.ts"
 import { quietNode } from "../../support/QuietNode.ts"
 
 type Store = KvStore["Service"]
@@ -140,33 +137,6 @@ describe("`modify` and `upsert` of KvValues", () => {
         for (let count = 1; count < successesMin; count++)
           expect(yield* callsOf("a")).toBe("get both")
         expect(yield* callsOf("a")).toBe("get swap")
-      }).pipe(Effect.provide(quietNode()))
-  )
-
-  it.effect(
-    "warn once if they remove a key's expiry and the caller has set neither `keepExpiry` nor `ttl`",
-    () =>
-      Effect.gen(function* () {
-        const [view, lines] = [yield* counters, new LogLines()]
-        const warningsAfter = (update: Effect.Effect<unknown, unknown>) =>
-          view.put("secret", 0, { ttl: "90d" }).pipe(
-            Effect.andThen(update),
-            Effect.provide(Logger.layer([lines.logger])),
-            Effect.provideService(References.MinimumLogLevel, "Warn"),
-            Effect.map(() => lines.all.length)
-          )
-        const unrelated = { keepExpiry: true, maxAge: 5 }
-        for (const options of [{ keepExpiry: false }, { ttl: 5_000 }, unrelated]) {
-          expect(yield* warningsAfter(view.modify("secret", increment, options))).toBe(0)
-        }
-        expect(yield* view.find("secret", { withExpiry: true })).toMatchObject({
-          expiresAt: 90 * 86_400_000
-        })
-        expect(yield* warningsAfter(view.upsert("other", increment))).toBe(0)
-        expect(yield* warningsAfter(view.modify("secret", increment))).toBe(1)
-        expect(yield* warningsAfter(view.upsert("secret", increment))).toBe(1)
-        expect(yield* view.find("secret", { withExpiry: true })).not.toHaveProperty("expiresAt")
-        expect(JSON.stringify(lines.all)).not.toContain("secret")
       }).pipe(Effect.provide(quietNode()))
   )
 
