@@ -53,6 +53,11 @@ export const consume = (limiter: RateLimiter.RateLimiter, options: Partial<Consu
         : message
   })
 
+/** Keys that differ only at their ends, and that the store cannot hold as they are. */
+const oddKeys = ["x".repeat(1_100), "é".repeat(510), "x".repeat(100_000)]
+  .flatMap((start) => [`${start}1`, `${start}2`])
+  .concat("\ud800", "\ud801")
+
 export function describeRateLimiterStore(name: string, programs: Programs): void {
   const test = testOf(programs, ({ limits }) => limiterOf(limits))
   const bucket = { algorithm: "token-bucket" } as const
@@ -68,6 +73,15 @@ export function describeRateLimiterStore(name: string, programs: Programs): void
         expect(yield* consume(first)).toBe("retry 1")
         yield* adjust(1)
         expect(yield* consume(first)).toBe("2 left")
+      }))
+
+    test("limits each key of any length or form on its own", (first, second) =>
+      Effect.gen(function* () {
+        for (const key of oddKeys)
+          for (const options of [{ key }, { key, ...bucket }]) {
+            expect(yield* consume(first, { ...options, tokens: 3 })).toBe("0 left")
+            expect(yield* consume(second, options)).toMatch(/^retry/)
+          }
       }))
 
     test("counts tokens separately for each key and each algorithm", (first, second) =>
@@ -207,6 +221,15 @@ export function describeCircuitBreakerStore(name: string, programs: Programs): v
         expect(yield* through(first, good)).toBe("open 700")
         expect(yield* first.state("a")).toMatchObject({ _tag: "Open", consecutiveOpenings: 1 })
         expect(yield* first.state("b")).toEqual({ _tag: "Closed", key: "b" })
+      }))
+
+    test("opens for each key of any length or form on its own", (first, second) =>
+      Effect.gen(function* () {
+        for (const key of oddKeys) {
+          expect(yield* second.state(key)).toEqual({ _tag: "Closed", key })
+          yield* Effect.replicateEffect(Effect.flip(first.execute(bad, { key })), 2)
+          expect(yield* second.state(key)).toMatchObject({ _tag: "Open", key })
+        }
       }))
 
     rateTest(

@@ -17,6 +17,7 @@
  * the time of the record's last write.
  * Proof: `test/layers/program/ExpiringRecords.test.ts`.
  */
+import { hash } from "node:crypto"
 import { isDeepStrictEqual } from "node:util"
 import * as Clock from "effect/Clock"
 import * as Deferred from "effect/Deferred"
@@ -51,7 +52,7 @@ export type Step<S, A> = (
 ) => readonly [result: A, next: S | undefined]
 
 /**
- * Why an update failed: a `KvStore` failure, an invalid key or record, or {@link RecordUnavailable}. The
+ * Why an update failed: a `KvStore` failure, an invalid prefix or record, or {@link RecordUnavailable}. The
  * failure never includes the key.
  */
 export interface UpdateFailure {
@@ -115,6 +116,7 @@ export const make = Effect.fnUntraced(function* <S extends Expiring>({
 }: Options<S>): Effect.fn.Return<Update<S>, never, KvStore | Scope.Scope> {
   const timeoutMillis = millisOf("timeout", timeout)
   const keys = KeyText.make(prefix)
+  const isStorable = Schema.is(KeyText.schemaOf(prefix))
   const codec = SchemaBytes.make<Stored<S>>(
     Schema.Struct({ writtenAtMillis: Schema.Finite, state: schema }),
     `record under ${prefix}`
@@ -135,8 +137,9 @@ export const make = Effect.fnUntraced(function* <S extends Expiring>({
   const commit = makeCommit(yield* KvStore, yield* Clock.Clock, codec, restMillisMax / 2)
   const join = yield* makeBatches(
     (key, batch: ReadonlyArray<Call<S>>) =>
-      Effect.flatMap(Effect.fromResult(keys.encode(key)), (bytes) =>
-        Effect.andThen(Deferred.succeed(firstKey, bytes), commit(bytes, batch))
+      Effect.flatMap(
+        Effect.fromResult(keys.encode(isStorable(key) ? key : digestOf(key))),
+        (bytes) => Effect.andThen(Deferred.succeed(firstKey, bytes), commit(bytes, batch))
       ),
     restMillisMax
   )
@@ -146,6 +149,9 @@ export const make = Effect.fnUntraced(function* <S extends Expiring>({
       orElse: () => unavailable("timedOut")
     })
 })
+
+/** Stands for a key that is too long, or is not well-formed. UTF-16 keeps lone surrogates apart. */
+const digestOf = (key: string): string => `sha256:${hash("sha256", Buffer.from(key, "utf16le"))}`
 
 /** Converts a duration option to milliseconds. Throws `RangeError` unless it is positive and finite. */
 export function millisOf(option: string, duration: Duration.Input): number {
