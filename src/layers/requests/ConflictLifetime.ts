@@ -1,6 +1,6 @@
 /**
  * Adds a key's lifetime to the result of a compare-and-swap that has failed, so that its caller can try again
- * without a read (SPEC §28).
+ * without a read (SPEC §7).
  *
  * The leader reads the lifetime after it has applied the entry. If the key has changed again by then, the
  * result stays as it is. Proof: `test/layers/program/KeptLifetime.test.ts`.

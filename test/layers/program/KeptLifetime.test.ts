@@ -1,4 +1,4 @@
-/** `modify` keeps a key's deadline or lease, and a conflict costs it no further read (SPEC §28). */
+/** `modify` keeps a key's deadline or lease, and a conflict costs it no further read (SPEC §7). */
 import { expect, it } from "@effect/vitest"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
@@ -45,10 +45,11 @@ const readsBeside = Effect.fnUntraced(function* (lifetimes: Array<object>) {
 /** Only the first conflict of a key is followed by a read. */
 const keepsLastLifetime = Effect.fnUntraced(function* (lease: LeaseId, expiresAt: number) {
   expect(yield* readsBeside([{}, { lease }, {}, { expiresAt }])).toBe(2)
-  expect(yield* stored).toMatchObject({ value: Buffer.from("8"), expiresAt, lease: null })
-  expect(yield* readsBeside([{ expiresAt }, { lease }])).toBe(1)
+  expect(yield* Kv.getText("n")).toBe("8")
+  expect(yield* stored).toMatchObject({ expiresAt, lease: null })
+  expect(yield* readsBeside([{}, { expiresAt }, { lease }])).toBe(2)
   expect(yield* stored).toMatchObject({ lease })
-  expect(yield* readsBeside([{ expiresAt }, {}])).toBe(1)
+  expect(yield* readsBeside([{}, { expiresAt }, {}])).toBe(2)
   expect(yield* stored).toMatchObject({ lease: null })
   expect(yield* stored).not.toHaveProperty("expiresAt")
 })
@@ -105,9 +106,10 @@ it.effect("a failed transaction gets no lifetime unasked, nor that of a later wr
       "results.0.found.expiresAt",
       hour
     )
-    const writes = [{ _tag: "Txn", ...swap } as const, { _tag: "Put", key, value: key } as const].map(
-      (command) => ({ command, content: KvFrame.contentOf(command), session: undefined })
-    )
+    const writes = [
+      { _tag: "Txn", ...swap } as const,
+      { _tag: "Put", key, value: key } as const
+    ].map((command) => ({ command, content: KvFrame.contentOf(command), session: undefined }))
     const [unasked] = yield* together!.writeAll(writes.slice(0, 1))
     const [overtaken] = yield* together!.writeAll(writes, undefined, true)
     // A client of 1.13.0 can decode only this form.
