@@ -11,6 +11,7 @@
  */
 import { ByteReader, type Decoded } from "../bytes/ByteReader.ts"
 import { ByteWriter } from "../bytes/ByteWriter.ts"
+import * as UnpooledBytes from "../bytes/UnpooledBytes.ts"
 import type { Revision } from "../Ids.ts"
 import * as Limits from "../Limits.ts"
 import type { Change, ChangeSet } from "../watch/Change.ts"
@@ -66,9 +67,9 @@ export function decode(bytes: Uint8Array): Decoded<ReadonlyArray<ChangeSet>> {
 
 function readChange(reader: ByteReader): Change {
   const tag = reader.choice(tags.Put, tags.Delete, "unknownTag")
-  const key = Uint8Array.from(reader.block("u16", 1, Limits.keyBytesMax))
+  const key = UnpooledBytes.copyOf(reader.block("u16", 1, Limits.keyBytesMax))
   if (tag === tags.Delete) return { _tag: "Delete", key }
   const createRevision = reader.within("u64", 0, Limits.revisionMax) as Revision
-  const value = Uint8Array.from(reader.block("u32", 0, reader.remaining))
+  const value = UnpooledBytes.copyOf(reader.block("u32", 0, reader.remaining))
   return { _tag: "Put", key, value, createRevision }
 }

@@ -21,20 +21,13 @@ export function pack(page: Page, withExpiry = false): Page {
   return { ...page, entries: [], packed }
 }
 
-/**
- * Accepts both forms of a page, and returns `undefined` for malformed bytes. Keys and values are copied, so
- * that a caller who keeps one entry does not keep the whole page in memory.
- */
+/** Accepts both forms of a page, and returns `undefined` for malformed bytes. Entries are views of the page. */
 export function unpack({ packed, ...page }: Page, withExpiry = false): Page | undefined {
   if (packed === undefined) return page
   const result = Result.getOrUndefined(KvResult.decode(packed))
   if (result?._tag !== "Entries") return undefined
-  const entries = result.entries.map(({ createRevision, key, revision, value }) => ({
-    key: new Uint8Array(key),
-    value: new Uint8Array(value),
-    revision,
-    createRevision,
-    ...(withExpiry && { lease: null })
-  }))
+  const entries = withExpiry
+    ? result.entries.map((entry) => ({ ...entry, lease: null }))
+    : result.entries
   return { ...page, entries }
 }

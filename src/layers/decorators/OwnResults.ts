@@ -82,7 +82,8 @@ const hasOwnRow = (value: Uint8Array): boolean =>
 
 const ofRow = (value: Uint8Array): Uint8Array => (hasOwnRow(value) ? value : copyOf(value))
 
-const ofPage = (page: RangePage): RangePage => ({
+/** A client copies its pages and its transactions in the same way. */
+export const ofPage = (page: RangePage): RangePage => ({
   ...page,
   entries: ofEntries(page.entries),
   ...(page.continuation && { continuation: copyOf(page.continuation) }),
@@ -126,23 +127,14 @@ const ofLost = ({ after, before, key }: LostKeys): LostKeys => ({
 })
 
 /** Always copies, because a session keeps the result for a retry, and a frame holds several results. */
-const ofTxnWith =
-  (copy: (bytes: Uint8Array) => Uint8Array) =>
-  (done: TxnDone): TxnDone => ({
-    ...done,
-    results: done.results.map((result) =>
-      result._tag === "Found"
-        ? { ...result, found: { ...result.found, value: copy(result.found.value) } }
-        : result
-    )
-  })
-
-const ofTxn = ofTxnWith(copyOf)
-
-/** A client keeps the class of the bytes, because programs depend on it. */
-export const ofClientTxn: (done: TxnDone) => TxnDone = ofTxnWith((bytes) =>
-  Buffer.isBuffer(bytes) ? copyOf(bytes) : new Uint8Array(bytes)
-)
+export const ofTxn = (done: TxnDone): TxnDone => ({
+  ...done,
+  results: done.results.map((result) =>
+    result._tag === "Found"
+      ? { ...result, found: { ...result.found, value: copyOf(result.found.value) } }
+      : result
+  )
+})
 
 /** Without the caller's session, no other call can receive this result. A large one has its own buffer. */
 function ofUnkeptTxn(done: TxnDone): TxnDone {

@@ -6,13 +6,13 @@ import type { ChangeSet } from "../../../src/domain/watch/Change.ts"
 import { describeTotalDecoder, hex } from "../bytes/Decoding.ts"
 
 const revision = (value: number) => value as Revision
-const key = Uint8Array.of(0x6b)
+const key = Buffer.of(0x6b)
 const sets: ReadonlyArray<ChangeSet> = [
   { revision: revision(7), changes: [] },
   {
     revision: revision(0x0102),
     changes: [
-      { _tag: "Put", key, value: Uint8Array.of(0x76), createRevision: revision(5) },
+      { _tag: "Put", key, value: Buffer.of(0x76), createRevision: revision(5) },
       { _tag: "Delete", key }
     ]
   }

@@ -9,7 +9,7 @@ import type * as Endpoints from "../../../src/layers/client/Endpoints.ts"
 import * as RpcClientSocket from "../../../src/layers/client/RpcClientSocket.ts"
 
 const revision = 7 as Revision
-const [key, value] = [Uint8Array.of(1), Uint8Array.of(2)]
+const [key, value] = [Buffer.of(1), Buffer.of(2)]
 const page = {
   revision,
   entries: [{ key, value, revision, createRevision: revision, lease: null }]

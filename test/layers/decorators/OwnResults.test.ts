@@ -50,8 +50,3 @@ it.effect.each([1, 100, 70_000])(
     }).pipe(Effect.provide(OwnResults.ofNode(follower)))
   }
 )
-
-it("a client keeps the class of a transaction's bytes", () => {
-  const results = [new Uint8Array(1), Buffer.alloc(1)].map(txnOf).map(OwnResults.ofClientTxn)
-  expect(classesOf(results)).toEqual(["Uint8Array", "Buffer"])
-})
