@@ -165,8 +165,8 @@ export const importKeys = (
           "`prefix` applies only to the formats vault and env; the other formats hold whole keys"
         )
       if (options.prefix === "" && KvImport.takesPrefix(format))
-        yield* Effect.logWarning(
-          "`prefix` of importKeys is empty, so the names are stored as whole keys, and replace any keys of those names; if you mean that, leave `prefix` out"
+        throw OptionArguments.refusal(
+          "`prefix` is empty, so the import would replace any keys of the file's names. If you mean that, leave `prefix` out"
         )
       const input = yield* Effect.mapError(InputFile.openSource(from), (cause) =>
         KvImport.readFailure(String(from))(cause)

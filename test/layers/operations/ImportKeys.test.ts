@@ -3,10 +3,8 @@ import { writeFileSync } from "node:fs"
 import { join } from "node:path"
 import { describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
-import * as Logger from "effect/Logger"
 import * as Stream from "effect/Stream"
 import { type ImportOptions, importKeys, Kv, runProcedure } from "../../../src/client.ts"
-import { LogLines } from "../../support/LogLines.ts"
 import {
   assertRefused,
   sealogReading,
@@ -55,16 +53,17 @@ describe("importKeys", () => {
       }).pipe(Effect.provide(quietNode()))
   )
 
-  it.effect.each([
-    [{ format: "env", prefix: "" }, 1],
-    [{ format: "env", prefix: "shop/" }, 0],
-    [{ format: "env" }, 0]
-  ])("warns only if `prefix` is empty: %j", ([options, count]) =>
+  it.effect("replaces no key if `prefix` is empty, as an unset variable leaves it", () =>
     Effect.gen(function* () {
-      const { logger, all } = new LogLines()
-      const procedure = importKeys({ ...options, from: Stream.make(Buffer.from("A=1\n")) })
-      yield* Effect.provide(runProcedure(procedure), Logger.layer([logger]))
-      expect(all.filter(({ message }) => /is empty/.test(message))).toHaveLength(count)
+      yield* Kv.put("A", "0")
+      const file = { format: "env", from: Stream.make(Buffer.from("A=1\n")) } as const
+      const refused = runProcedure(importKeys({ ...file, prefix: "" }))
+      expect(`${yield* Effect.catchDefect(refused, Effect.succeed)}`).toContain(
+        "leave `prefix` out"
+      )
+      expect(yield* Kv.getText("A")).toBe("0")
+      yield* runProcedure(importKeys(file))
+      expect(yield* Kv.getText("A")).toBe("1")
     }).pipe(Effect.provide(quietNode()))
   )
 
