@@ -44,10 +44,20 @@ export interface ClientLeases {
   readonly list: (options?: Options) => Promise<ReadonlyArray<LeaseStatus>>
 }
 
+type Run = <A, E>(call: Effect.Effect<A, E>, options?: Options) => Promise<A>
+
+interface Runners {
+  readonly run: Run
+  /** The client's `close` waits for such a call, and refuses a later one. */
+  readonly write: Run
+  /** Like `write`, but also runs while the client closes. */
+  readonly cleanUp: (call: Effect.Effect<void>) => Promise<void>
+}
+
 export function make(
   leases: Leases["Service"],
   clientScope: Scope.Scope,
-  run: <A, E>(call: Effect.Effect<A, E>, options?: Options) => Promise<A>
+  { cleanUp, run, write }: Runners
 ): ClientLeases {
   const keep = Effect.fnUntraced(function* (ttl: Duration.Input | DurationText) {
     const scope = yield* Scope.fork(clientScope)
@@ -61,17 +71,17 @@ export function make(
     yield* Effect.forkIn(Effect.andThen(lost, abort), scope)
     yield* Scope.addFinalizer(scope, abort)
     const close = () =>
-      scope.state._tag === "Closed" ? Promise.resolve() : run(Scope.close(scope, Exit.void))
+      scope.state._tag === "Closed" ? Promise.resolve() : cleanUp(Scope.close(scope, Exit.void))
     return { leaseId, signal: controller.signal, close, [Symbol.asyncDispose]: close }
   })
   return {
-    keep: async (ttl, options) => run(keep(ttl), options),
+    keep: async (ttl, options) => write(keep(ttl), options),
     grant: async (ttl, options) => {
       const ttlMillis = Math.ceil(millisOfInput(ttl))
-      return run(leases.grant({ leaseId: HeldLease.drawId(), ttlMillis }), options)
+      return write(leases.grant({ leaseId: HeldLease.drawId(), ttlMillis }), options)
     },
-    keepAlive: async (leaseId, options) => run(leases.keepAlive(idOf(leaseId)), options),
-    revoke: async (leaseId, options) => run(leases.revoke(idOf(leaseId)), options),
+    keepAlive: async (leaseId, options) => write(leases.keepAlive(idOf(leaseId)), options),
+    revoke: async (leaseId, options) => write(leases.revoke(idOf(leaseId)), options),
     list: async (options) => run(leases.list, options)
   }
 }

@@ -12,7 +12,10 @@ export type Change = (
   value: string | undefined
 ) => string | undefined | PromiseLike<string | undefined>
 
-const changes = new RunningCallback<true>()
+const changes = new RunningCallback<KvStore["Service"]>()
+
+/** Whether the present call comes from the function of a `modify` on this store. */
+export const isInside = (store: KvStore["Service"]): boolean => changes.current === store
 
 /** Call this in the caller's own turn. If `change` throws, the effect dies with the same error. */
 export function make(
@@ -22,13 +25,13 @@ export function make(
 ): Effect.Effect<string | undefined, Error> {
   if (typeof change !== "function")
     throw OptionArguments.refusal("modify takes a key, a function, and then its options")
-  if (changes.current === true) return KvModify.nested
+  if (changes.current !== undefined) return KvModify.nested
   return KvModify.run(
     store,
     options,
     Effect.fnUntraced(function* (entry: StoredValue | undefined) {
       const value = entry && (yield* Effect.fromResult(Text.decode(entry.value, "text")))
-      const result = yield* Effect.promise(() => changes.run(true, () => change(value)))
+      const result = yield* Effect.promise(() => changes.run(store, () => change(value)))
       if (result === undefined) return undefined
       if (typeof result !== "string") {
         const type = OptionArguments.typeOf(result)

@@ -14,6 +14,10 @@ export class RunningCallback<Value> {
     return this.storage.getStore()?.value
   }
 
+  get isAnyRunning(): boolean {
+    return this.runningCount > 0
+  }
+
   async run<A>(value: Value, callback: () => A | PromiseLike<A>): Promise<A> {
     const store: { value: Value | undefined } = { value }
     this.runningCount += 1
