@@ -212,8 +212,7 @@ export class LockHolders {
           return [[], Option.some(from)] as const
         }
         const isKeyWait = options.isKeyWait === true && program !== "c"
-        // A simulated node has no front that catches up first, so it would take its lag for a restore.
-        const request = { ...options, from, isResumed: false, isKeyWait, marks: true, millis: 200 }
+        const request = { ...options, from, isKeyWait, marks: true, millis: 200 }
         const result = yield* heardFrom(this.world, name, request)
         if (result?.refusal?._tag === "Compacted") return yield* result.refusal
         // A halted node fails immediately, so wait before the next attempt.

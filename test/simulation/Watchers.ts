@@ -8,7 +8,6 @@
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Fiber from "effect/Fiber"
-import * as Logger from "effect/Logger"
 import * as Option from "effect/Option"
 import * as Result from "effect/Result"
 import * as Stream from "effect/Stream"
@@ -44,13 +43,14 @@ export const heardFrom = (
   const watching = Effect.gen(function* () {
     const { changes } = yield* Watch
     const sets: Array<ChangeSet> = []
-    const all = Stream.runForEach(changes(options), (set) => Effect.sync(() => sets.push(set)))
+    // A simulated node has no front that catches up first, so it would take its lag for a restore.
+    const stream = changes({ ...options, isResumed: false })
+    const all = Stream.runForEach(stream, (set) => Effect.sync(() => sets.push(set)))
     const end = yield* Effect.timeoutOption(Effect.result(all), options.millis)
     const refusal = Option.getOrUndefined(Option.flatMap(end, Result.getFailure))
     return { sets, refusal, hasEnded: Option.exists(end, Result.isSuccess) }
   })
-  // A simulated node has no front that catches up first, so it would warn of its own lag.
-  return Effect.map(world.call(name, Effect.provide(watching, Logger.layer([]))), (answer) => {
+  return Effect.map(world.call(name, watching), (answer) => {
     if (answer === "lost" || Exit.isFailure(answer)) return undefined
     const isEndless = options.isKeyWait === true || !answer.value.hasEnded
     world.findings.expect(isEndless, "watch", () => `${name} ends a watch without a failure`)

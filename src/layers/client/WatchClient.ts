@@ -14,8 +14,6 @@ import * as FailureMeaning from "../../domain/api/FailureMeaning.ts"
 import type { Revision } from "../../domain/Ids.ts"
 import * as Txn from "../../domain/kv/Txn.ts"
 import type { ChangeSet } from "../../domain/watch/Change.ts"
-import type { Compacted } from "../../domain/watch/Errors.ts"
-import * as FutureRevision from "../../domain/watch/FutureRevision.ts"
 import { Watch, type WatchFailure, type WatchOptions } from "../../services/requests/Watch.ts"
 import * as OutageRetry from "../runtime/OutageRetry.ts"
 import * as Calls from "./Calls.ts"
@@ -37,12 +35,6 @@ const messagesMax = 2
 const make = Effect.fnUntraced(function* ({ isPatient }: { readonly isPatient: boolean }) {
   const { deadlineMillis, way } = yield* ClientTransport
   const call = Calls.make(way)
-  let hasWarned = false
-  const warnOnce = (refusal: Compacted) => {
-    if (hasWarned) return Effect.void
-    hasWarned = true
-    return Effect.logWarning(FutureRevision.warningOf(refusal))
-  }
 
   /** Passes changes to `handover`, and switches nodes as needed, until the watch ends. */
   const feed = (options: WatchOptions, handover: Handover) => {
@@ -55,14 +47,12 @@ const make = Effect.fnUntraced(function* ({ isPatient }: { readonly isPatient: b
     let nextRevision = from
     let hasResponse = false
     let hasBegun = false
-    /** The caller's `from`, once a node has shown that it lies in the future. */
-    let futureRevision: Revision | undefined
     const ask = Effect.suspend(() => {
       hasResponse = false
+      // A node of release 1.13.0 waits unless the field is true.
+      const isResumed = options.isResumed !== false || nextRevision !== from
       const query =
-        nextRevision === undefined
-          ? selection
-          : { ...selection, from: nextRevision, isResumed: nextRevision !== futureRevision }
+        nextRevision === undefined ? selection : { ...selection, from: nextRevision, isResumed }
       return way.ask("never", (node) =>
         Stream.runForEach(node.Watch(query), (sets) => {
           const last = sets.at(-1)
@@ -73,18 +63,11 @@ const make = Effect.fnUntraced(function* ({ isPatient }: { readonly isPatient: b
         })
       )
     })
-    // Only a refusal shows that `from` lies in the future, so the first request also claims to resume.
-    const attempt = Effect.catchTag(ask, "Compacted", (refusal) => {
-      const isResumed = hasBegun || options.isResumed === true
-      if (isResumed || !FutureRevision.isRefusal(refusal)) return Effect.fail(refusal)
-      futureRevision = from
-      return Effect.andThen(warnOnce(refusal), ask)
-    })
     // This effect retries the watch until the deadline. If an attempt receives a response before it fails,
     // the retries start over with a new deadline.
     const watchAcrossNodes: Effect.Effect<void, WatchFailure> = Effect.suspend(() =>
       Effect.flatMap(RetrySchedule.until(deadlineMillis), (schedule) =>
-        attempt.pipe(
+        ask.pipe(
           Effect.retry({
             schedule,
             while: (failure) => !hasResponse && FailureMeaning.isTemporary(failure)

@@ -229,7 +229,7 @@ const makeAwaitChange = Effect.fnUntraced(function* (keys: Keys) {
   return (queue: string, revision: Revision, millis: number | undefined) => {
     const from = (revision + 1) as Revision
     const awaitPrefixChange = (prefix: Uint8Array) =>
-      watch.changes({ span: { _tag: "Prefix", prefix }, from, isResumed: true }).pipe(
+      watch.changes({ span: { _tag: "Prefix", prefix }, from }).pipe(
         Stream.take(1),
         Stream.runDrain,
         Effect.catchTag("Compacted", () => Effect.void)

@@ -22,7 +22,6 @@ import * as Limits from "../../domain/Limits.ts"
 import type { ChangeSet } from "../../domain/watch/Change.ts"
 import type { WakeInTurn } from "../../domain/watch/ChangeFeed.ts"
 import { Compacted } from "../../domain/watch/Errors.ts"
-import * as FutureRevision from "../../domain/watch/FutureRevision.ts"
 import * as History from "../../domain/watch/History.ts"
 import * as KeyWait from "../../domain/watch/KeyWait.ts"
 import type { Wake } from "../../domain/watch/WatcherIndex.ts"
@@ -193,17 +192,13 @@ const make = Effect.gen(function* () {
     return Stream.concat(opening, all)
   }
 
-  let hasWarned = false
   /** `NodeFront` has caught up with the leader, so a start beyond `next` is not due to this node's lag. */
   const start = (options: WatchOptions): Stream.Stream<ChangeSet, WatchFailure> => {
     const next = (applied.revision + 1) as Revision
     const first = options.from ?? next
-    if (first <= next) return from(options, first)
-    const refusal = new Compacted({ from: first, oldest: next })
-    if (options.isResumed === true) return Stream.fail(refusal)
-    const warning = hasWarned ? Effect.void : Effect.logWarning(FutureRevision.warningOf(refusal))
-    hasWarned = true
-    return Stream.onStart(from(options, first), warning)
+    return first <= next || options.isResumed === false
+      ? from(options, first)
+      : Stream.fail(new Compacted({ from: first, oldest: next }))
   }
 
   return Watch.of({

@@ -1,4 +1,4 @@
-/** SPEC §22: a watch fails if the store has gone back behind it, but may wait for a future revision. */
+/** SPEC §22: a watch fails if the store has gone back behind it, unless it asks to wait for that revision. */
 import { createConnection, createServer, type Socket } from "node:net"
 import { describe, expect, it } from "@effect/vitest"
 import * as Context from "effect/Context"
@@ -14,8 +14,10 @@ import * as SealogClient from "../../../src/layers/client/SealogClient.ts"
 import * as NodeFront from "../../../src/layers/front/NodeFront.ts"
 import * as LockQueue from "../../../src/layers/locks/LockQueue.ts"
 import * as Kv from "../../../src/layers/program/Kv.ts"
+import * as SealogWatch from "../../../src/layers/program/SealogWatch.ts"
 import { KvStore } from "../../../src/services/requests/KvStore.ts"
 import { Watch, type WatchOptions } from "../../../src/services/requests/Watch.ts"
+import * as CommandInProcess from "../../support/CommandInProcess.ts"
 import { elected, inTime, until } from "../../support/FrontedCluster.ts"
 import { LogLines } from "../../support/LogLines.ts"
 import { servedGateway, token } from "../../support/ServedGateway.ts"
@@ -84,8 +86,12 @@ describe("a client that reconnects to a store that has gone back", () => {
         const restored = yield* nodeAt(1)
         yield* Effect.promise(async () => {
           await using client = await connect({ endpoints })
-          const resumed = { key, revision: revision(4), isResumed: true }
-          const subscriptions = [await client.subscribe({ key }), await client.subscribe(resumed)]
+          const resumed = { key, revision: revision(4) }
+          const subscriptions = [
+            await client.subscribe({ key }),
+            await client.subscribe({ key, isResumed: false }),
+            await client.subscribe(resumed)
+          ]
           moveTo(restored)
           for (const sets of [
             ...subscriptions.map(({ changes }) => changes),
@@ -115,34 +121,46 @@ describe("a client that reconnects to a store that has gone back", () => {
   )
 })
 
-describe("a watch from a future revision", () => {
-  it.live.each(["embedded", "remote"])("waits, and the %s program gets one warning", (way) =>
+describe("a watch from beyond the next revision", () => {
+  it.live.each(["embedded", "remote"])("fails in the %s program, unless it asks to wait", (way) =>
     Effect.gen(function* () {
       const served = yield* nodeAt(1)
       const services =
         way === "remote"
           ? (yield* clientOf(served)).services
           : yield* Effect.provideContext(Layer.build(Layer.fresh(NodeFront.layer)), served.node)
+      const watch = Context.get(services, Watch)
+      const from = revision(3)
+      yield* started(watch, { from: revision(2) })
+      expect(yield* Effect.flip(started(watch, { from }))).toMatchObject(goneBack)
+      const subscribing = Effect.provideContext(SealogWatch.subscribe({ span, from }), services)
+      expect(yield* Effect.flip(subscribing)).toMatchObject(goneBack)
       const lines = new LogLines()
-      const start = (from: number) =>
-        started(Context.get(services, Watch), { from: revision(from) }).pipe(
-          Effect.provide(Logger.layer([lines.logger]))
-        )
-      yield* start(2)
-      expect(lines.warnings).toEqual([])
-      const [next] = [yield* start(3), yield* start(4)]
+      const next = yield* Effect.provide(
+        started(watch, { from, isResumed: false }),
+        Logger.layer([lines.logger])
+      )
       yield* Effect.replicateEffect(served.put, 2)
-      expect(yield* next).toMatchObject([{ revision: 3 }])
-      expect(lines.warnings).toMatchObject([{ message: expect.stringContaining("revision 3,") }])
+      expect([yield* next, lines.warnings]).toMatchObject([[{ revision: 3 }], []])
     })
   )
 
+  it.live("fails the command", () =>
+    Effect.gen(function* () {
+      const { address } = yield* nodeAt(1)
+      const line = ["kv", "watch", "--revision", "3", "--endpoint", address]
+      expect((yield* CommandInProcess.run(line)).stderr).toContain("only at revision 1,")
+    })
+  )
+})
+
+describe("a watch with `isResumed: false`", () => {
   it.live("waits in a promise client's subscription too", () =>
     Effect.gen(function* () {
       const { endpoints } = yield* clientOf(yield* nodeAt(1))
       yield* Effect.promise(async () => {
         await using client = await connect({ endpoints })
-        const { changes } = await client.subscribe({ key, revision: revision(4) })
+        const { changes } = await client.subscribe({ key, revision: revision(4), isResumed: false })
         const next = changes[Symbol.asyncIterator]().next()
         for (const value of ["2", "3", "4"]) await client.put(key, value)
         expect((await next).value).toMatchObject({ revision: 4 })
@@ -154,40 +172,38 @@ describe("a watch from a future revision", () => {
     Effect.gen(function* () {
       const served = yield* nodeAt(1)
       const { moveTo, watch } = yield* clientOf(served)
-      const next = yield* started(watch, { from: revision(3) })
+      const next = yield* started(watch, { from: revision(3), isResumed: false })
       moveTo(served)
       expect(yield* next).toEqual([{ revision: 2, changes: [] }])
       yield* Effect.replicateEffect(served.put, 2)
       expect(yield* next).toMatchObject([{ revision: 3 }])
       moveTo(yield* nodeAt(1))
       expect(yield* Effect.flip(next)).toMatchObject(goneBack)
-    }).pipe(Effect.provide(Logger.layer([])))
+    })
   )
 })
 
-it.live(
-  "the gateway refuses a Last-Event-ID above the store's revision, and sends no such id",
-  () =>
-    Effect.gen(function* () {
-      const { services } = yield* clientOf(yield* nodeAt(1))
-      const { url } = yield* Effect.provideContext(servedGateway(), services)
-      /** Returns the status, and the first line of the body. */
-      const open = (query: string, lastId?: string) =>
-        Effect.promise(async () => {
-          const headers = {
-            authorization: `Bearer ${token}`,
-            ...(lastId && { "last-event-id": lastId })
-          }
-          const { body, status } = await fetch(`${url}/v1/watch?${query}`, { headers })
-          for await (const text of body!.pipeThrough(new TextDecoderStream()))
-            return `${status} ${text.split("\n")[0]}`
-        })
-      expect(yield* open("", "1")).toBe("200 id: 1")
-      expect(yield* open("revision=2")).toBe("200 id: 1")
-      expect(yield* open("revision=3")).toBe("200 event: mark")
-      for (const query of ["", "revision=3"])
-        expect(yield* open(query, "2")).toMatch(/^410 .*"Compacted".*only at revision 1,/)
-    }).pipe(Effect.provide(Logger.layer([])))
+it.live("the gateway refuses a `revision` or a Last-Event-ID that the store has not reached", () =>
+  Effect.gen(function* () {
+    const { services } = yield* clientOf(yield* nodeAt(1))
+    const { url } = yield* Effect.provideContext(servedGateway(), services)
+    /** Returns the status, and the first line of the body. */
+    const open = (query: string, lastId?: string) =>
+      Effect.promise(async () => {
+        const headers = {
+          authorization: `Bearer ${token}`,
+          ...(lastId && { "last-event-id": lastId })
+        }
+        const { body, status } = await fetch(`${url}/v1/watch?${query}`, { headers })
+        for await (const text of body!.pipeThrough(new TextDecoderStream()))
+          return `${status} ${text.split("\n")[0]}`
+      })
+    expect(yield* open("", "1")).toBe("200 id: 1")
+    expect(yield* open("revision=2")).toBe("200 id: 1")
+    expect(yield* open("revision=3")).toMatch(/^410 .*"Compacted".*only at revision 1,/)
+    for (const query of ["", "revision=3"])
+      expect(yield* open(query, "2")).toMatch(/^410 .*"Compacted".*only at revision 1,/)
+  }).pipe(Effect.provide(Logger.layer([])))
 )
 
 it.effect("a watch resumes at a follower that only lags", () =>
@@ -199,9 +215,7 @@ it.effect("a watch resumes at a follower that only lags", () =>
     const id = cluster.memberId(follower)
     cluster.network.fate = ({ to }) => (to === id ? [] : [0])
     yield* inTime(Effect.replicateEffect(store.put(key, key), 3))
-    const resuming = yield* Effect.forkScoped(
-      started(watch, { from: revision(4), isResumed: true })
-    )
+    const resuming = yield* Effect.forkScoped(started(watch, { from: revision(4) }))
     let tickCount = 0
     yield* until(() => ++tickCount > 3)
     expect([cluster.applier(follower).revision, resuming.pollUnsafe()]).toEqual([0, undefined])
