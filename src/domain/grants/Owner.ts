@@ -5,7 +5,7 @@
  * Proof: `test/domain/access/AccessPolicy.test.ts`.
  */
 import { createHash } from "node:crypto"
-import type { Pin } from "../Ids.ts"
+import type { Incarnation, Pin } from "../Ids.ts"
 
 /** The length of the prefix. A whole id has 32 hex digits. */
 const ownerDigits = 16
@@ -15,6 +15,10 @@ const digits = (...parts: ReadonlyArray<string>): string =>
 
 /** Returns the prefix that all session ids and lease ids of this client share. */
 export const of = (pin: Pin): string => digits("sealog/owner", pin)
+
+/** Returns the prefix of the leases under which the program that embeds this directory holds its locks. */
+export const ofDirectory = (incarnation: Incarnation): string =>
+  digits("sealog/directory", incarnation)
 
 /** Maps an id that the client chose to the id that the cluster uses. The mapping is deterministic. */
 export const idOf = (pin: Pin, kind: string, id: string): string =>

@@ -9,6 +9,7 @@ import { NodeStopped } from "../../domain/engine/Errors.ts"
 import type { NodeName } from "../../domain/Ids.ts"
 import { KekProvider } from "../../services/encryption/KekProvider.ts"
 import { NodeStatus } from "../../services/node/NodeStatus.ts"
+import { Leases } from "../../services/requests/Leases.ts"
 import { Replica } from "../../services/requests/Replica.ts"
 import * as ClientServices from "../client/ClientServices.ts"
 import * as ClientTransport from "../client/ClientTransport.ts"
@@ -49,7 +50,7 @@ export async function open(options: OpenOptions): Promise<OpenStore> {
     yield* check(given)
     const deadlineMillis = ClientTransport.deadlineMillisOf(given.deadline)
     if (deadlineMillis === undefined) return yield* new ClientOptionsInvalid({ reason: "deadline" })
-    return ClientServices.layer.pipe(
+    return client.pipe(
       Layer.provideMerge(Transport.layer(deadlineMillis)),
       Layer.provideMerge(halted),
       Layer.provideMerge(memberOf(given)),
@@ -58,6 +59,19 @@ export async function open(options: OpenOptions): Promise<OpenStore> {
   })
   return PromiseClient.make(Layer.unwrap(services), given.lockTtl, Jobs.make)
 }
+
+/** This client cannot outlive the node, so its locks end like those that are taken on the node itself. */
+const client = Layer.unwrap(
+  Leases.useSync(({ ownIdPrefix }) =>
+    Layer.provideMerge(
+      Layer.effect(
+        Leases,
+        Leases.useSync((leases) => ({ ...leases, ownIdPrefix }))
+      ),
+      ClientServices.layer
+    )
+  )
+)
 
 function memberOf({ directory, nodeName: name, plaintext }: OpenOptions) {
   // The member checks the name.

@@ -10,6 +10,7 @@ import * as Exit from "effect/Exit"
 import * as Latch from "effect/Latch"
 import * as Scope from "effect/Scope"
 import * as Semaphore from "effect/Semaphore"
+import type { LeaseId } from "../../domain/Ids.ts"
 import { Leases } from "../../services/requests/Leases.ts"
 import * as MonotonicClock from "../runtime/MonotonicClock.ts"
 import * as HeldLease from "./HeldLease.ts"
@@ -25,6 +26,7 @@ export interface SharedLease extends HeldLease.HeldLease {
 export const make = Effect.fnUntraced(function* (times: HeldLease.Times, draw = HeldLease.drawId) {
   const parentScope = yield* Effect.scope
   const leases = yield* Leases
+  const { ownIdPrefix = "" } = leases
   const nowMillis = yield* MonotonicClock.now
   const oneAtATime = yield* Semaphore.make(1)
   let current: { readonly lease: SharedLease; readonly scope: Scope.Closeable } | undefined
@@ -38,7 +40,8 @@ export const make = Effect.fnUntraced(function* (times: HeldLease.Times, draw = 
   const replace = Effect.gen(function* () {
     yield* retire()
     const scope = yield* Scope.fork(parentScope)
-    const held = yield* HeldLease.make(times, draw()).pipe(
+    const leaseId = (ownIdPrefix + draw().slice(ownIdPrefix.length)) as LeaseId
+    const held = yield* HeldLease.make(times, leaseId).pipe(
       Effect.provideService(Leases, leases),
       Scope.provide(scope),
       Effect.onError((cause) => Scope.close(scope, Exit.failCause(cause)))

@@ -23,6 +23,7 @@ import * as KvStoreLive from "../requests/KvStoreLive.ts"
 import * as KvStoreNone from "../requests/KvStoreNone.ts"
 import * as LeasesLive from "../requests/LeasesLive.ts"
 import * as WatchLive from "../requests/WatchLive.ts"
+import * as DeadHolders from "./DeadHolders.ts"
 
 /**
  * The layers that differ between kinds of node. `Machine` is the state machine service that the kind
@@ -47,7 +48,12 @@ export interface MachineKind<Machine, Store> {
 }
 
 /** The key-value services that a program calls: keys, watches and leases (SPEC §7, §22, §23). */
-const kvServices = Layer.mergeAll(KvStoreLive.layer, WatchLive.layer, LeasesLive.layer)
+const kvServices = Layer.mergeAll(
+  KvStoreLive.layer,
+  WatchLive.layer,
+  LeasesLive.layer,
+  DeadHolders.layer
+)
 
 const kvMachine: Layer.Layer<StateMachine> = Layer.succeed(StateMachine, {
   apply: KvMachine.apply,
