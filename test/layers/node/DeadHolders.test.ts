@@ -3,10 +3,13 @@ import { cpSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
 import { describe, expect, it } from "@effect/vitest"
 import * as Context from "effect/Context"
+import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import * as Latch from "effect/Latch"
 import * as Layer from "effect/Layer"
 import * as Option from "effect/Option"
+import { PersistedQueueStore } from "effect/persistence/PersistedQueue"
+import * as Scope from "effect/Scope"
 import * as ProgramRun from "../../../scripts/processes/ProgramRun.ts"
 import * as TemporaryDirectory from "../../../scripts/processes/TemporaryDirectory.ts"
 import {
@@ -28,6 +31,7 @@ import {
 } from "../../../src/index.ts"
 import { MemoryDatabase } from "../../../src/layers/database-log/MemoryDatabase.ts"
 import * as SharedLogMemory from "../../../src/layers/database-log/SharedLogMemory.ts"
+import * as SealogPersistedQueue from "../../../src/layers/effect-cluster/SealogPersistedQueue.ts"
 import * as MovableNode from "../../../src/layers/node/MovableNode.ts"
 import * as SharedNode from "../../../src/layers/node/SharedNode.ts"
 import { LogMove } from "../../../src/services/database-log/LogMove.ts"
@@ -99,6 +103,28 @@ describe.each<[string, (directory: string) => Node]>([
     })
   )
 })
+
+it.live("a start returns the queue item that an earlier run has taken", () =>
+  Effect.gen(function* () {
+    const node = withoutKek(Sealog.layerKvMemory({ disk: new MemoryDisk(), nodeName }))
+    const queue = SealogPersistedQueue.layer()
+    const take = PersistedQueueStore.use(({ take }) =>
+      take({ name: "jobs", maxAttempts: 3, retryDelay: () => Effect.succeed(Duration.zero) })
+    )
+    const offer = PersistedQueueStore.use(({ offer }) =>
+      offer({ name: "jobs", id: "a", element: "a", isCustomId: true, deduplicate: "untilExecuted" })
+    )
+    // This scope never closes, so the item is never settled.
+    const abandon = Scope.provide(Effect.andThen(offer, take), Scope.makeUnsafe())
+    yield* abandon.pipe(Effect.provide(Layer.provide(queue, neverReleasing)), Effect.provide(node))
+    const retake = Effect.provide(Effect.scoped(take), queue)
+    const leases = Leases.use(({ list }) => list)
+    expect(yield* Effect.provide(Effect.all([leases, retake]), node)).toMatchObject([
+      [],
+      { id: "a" }
+    ])
+  })
+)
 
 describe("a start keeps the lock", () => {
   it.live("of a log in a database, whose earlier holder may still run", () =>
