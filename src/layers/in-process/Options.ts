@@ -35,10 +35,16 @@ const isUsable = (text: unknown): boolean =>
 
 const invalid = (option: string, expected: string) => new OptionInvalid({ option, expected })
 
-/** An unknown option causes only a warning, as in `connect`. */
+/** Most unknown options cause only a warning, as in `connect`. */
 export const check = Effect.fnUntraced(function* (
   options: OpenOptions
 ): Effect.fn.Return<void, OptionInvalid> {
+  // Each process would found a store of its own.
+  for (const name of ["bootstrap", "join"]) {
+    if (isAbsent(Reflect.get(options, name))) continue
+    const advice = "For a cluster, use connect, or a layer of Member"
+    return yield* invalid(name, `omitted, because open starts a single node. ${advice}`)
+  }
   const unknownNames = Object.keys(options).filter((name) => !names.includes(name))
   if (unknownNames.length > 0) {
     yield* Effect.logWarning(
