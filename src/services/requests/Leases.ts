@@ -66,8 +66,8 @@ export class Leases extends Context.Service<
     /** Lists the leases. A remote client sees only its own leases, unless it has the role `admin`. */
     readonly list: Effect.Effect<ReadonlyArray<LeaseStatus>, LeaseFailure>
     /**
-     * Meant only for Sealog itself. On an embedded node, the lease ids of locks and queue items begin with these
-     * digits, so that the node's next start can end those leases.
+     * Meant only for Sealog itself. On an embedded node, the lease ids of locks and queue items begin with
+     * these digits, so that the node's next start can end those leases.
      */
     readonly ownIdPrefix?: string | undefined
   }
