@@ -1,5 +1,5 @@
 /** A service outlasts the troubles of its database, but never accepts a loss of writes in silence. */
-import { cpSync, rmSync } from "node:fs"
+import { cpSync, rmSync, writeFileSync } from "node:fs"
 import { describe, expect, it as test } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Postgres from "../../scripts/processes/Postgres.ts"
@@ -39,6 +39,19 @@ describe("a service on PostgreSQL", () => {
     yield* succeed("kv", "put", "a", "1")
     yield* second.waits
     expect(yield* term).toBe(before)
+  })
+
+  it("begins no new log if its log's name ended at a # until now", function* () {
+    const { holder, kek, path, start } = yield* fresh
+    const withName = (name: string) => {
+      writeFileSync(path("env"), `SEALOG_DATABASE_LOG=${name}`)
+      return [...kek, "--config", path("env")]
+    }
+    yield* holder(0, withName("team#1"))
+    yield* holder(1, withName("team #2"))
+    const { end } = yield* start(2, withName("team#2"))
+    Process.assertRefused(yield* end, /line 1: SEALOG_DATABASE_LOG has a #/)
+    yield* holder(2, withName('"team#2"'))
   })
 
   it("goes on with every write after the promotion of a synchronous standby", function* () {

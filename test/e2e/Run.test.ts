@@ -21,7 +21,7 @@ it.live(
       yield* put("PYTHONPATH", "lib")
       const script = 'echo "$DB_PASSWORD$KEPT $PYTHONPATH $0"; cat; exit 7'
       const { end } = yield* Process.start(
-        [...run, "--allow", "PYTHONPATH", "--", "sh", "-c", script, "--help"],
+        [...run, "--no-override", "--allow", "PYTHONPATH", "--", "sh", "-c", script, "--help"],
         {
           environment: { KEPT: "mine" },
           input: "input"
@@ -29,8 +29,11 @@ it.live(
       )
       const { code, stderr, stdout } = yield* end
       expect([code, stdout]).toEqual([7, "sécret\nmine lib --help\ninput"])
-      expect(stderr).toContain("keep their values: KEPT;")
-      expect(stderr).not.toContain("sécret")
+      expect(stderr).toBe("")
+      const unchosen = yield* Process.start([...run, "--allow", "PYTHONPATH", "--", "true"], {
+        environment: { KEPT: "mine" }
+      })
+      Process.assertRefused(yield* unchosen.end, /stored values: KEPT\./)
     })
 )
 

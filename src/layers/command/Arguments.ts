@@ -5,6 +5,7 @@
  * command would otherwise use a corrupted key or value.
  * Proof: `test/layers/command/Arguments.test.ts`, `test/e2e/KvBytes.test.ts`.
  */
+import * as Context from "effect/Context"
 import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
 import { CommandProcess } from "./Process.ts"
@@ -18,9 +19,21 @@ export class ArgumentNotText extends Data.TaggedError("ArgumentNotText")<{
   }
 }
 
-/** The arguments of this command. */
-export const typed: Effect.Effect<ReadonlyArray<string>> = Effect.map(CommandProcess, ({ argv }) =>
+/** The arguments of this command, as the process has received them. */
+export const raw: Effect.Effect<ReadonlyArray<string>> = Effect.map(CommandProcess, ({ argv }) =>
   argv.slice(2)
+)
+
+/** The position of another program's name, if no `--` precedes it. */
+export const ProgramAt: Context.Reference<number | undefined> = Context.Reference<
+  number | undefined
+>("sealog/ProgramAt", { defaultValue: () => undefined })
+
+/** Like {@link raw}, with `--` before another program's name, so that this program gets all that follows. */
+export const typed: Effect.Effect<ReadonlyArray<string>> = Effect.zipWith(
+  raw,
+  ProgramAt,
+  (line, at) => (at === undefined ? line : line.toSpliced(at, 0, "--"))
 )
 
 /**
@@ -33,16 +46,10 @@ export const positionNotText = (line: ReadonlyArray<string>): number | undefined
 }
 
 /** Fails if an argument is not valid UTF-8. */
-export const arrived: Effect.Effect<void, ArgumentNotText> = Effect.flatMap(typed, (line) => {
+export const arrived: Effect.Effect<void, ArgumentNotText> = Effect.flatMap(raw, (line) => {
   const position = positionNotText(line)
   return position === undefined ? Effect.void : Effect.fail(new ArgumentNotText({ position }))
 })
-
-/** Whether the last argument comes after `--`. If so, a final `-` is plain text and does not mean stdin. */
-export const isLastLiteral = (line: ReadonlyArray<string>): boolean => {
-  const end = line.indexOf("--")
-  return end >= 0 && end < line.length - 1
-}
 
 /** Returns the arguments before `--`. */
 const flagsIn = (line: ReadonlyArray<string>): ReadonlyArray<string> => {

@@ -15,11 +15,4 @@ describe("the check of the raw command-line arguments", () => {
     assert.isFalse(CommandArguments.isJsonAsked(["kv", "put", "k", "--", "--json"]))
     assert.isFalse(CommandArguments.isJsonAsked([]))
   })
-
-  it("treats a final `-` as a literal value only if it comes after `--`", () => {
-    assert.isTrue(CommandArguments.isLastLiteral(["kv", "put", "k", "--", "-"]))
-    assert.isTrue(CommandArguments.isLastLiteral(["kv", "put", "--", "k", "-"]))
-    assert.isFalse(CommandArguments.isLastLiteral(["kv", "put", "k", "-"]))
-    assert.isFalse(CommandArguments.isLastLiteral(["kv", "put", "k", "-", "--"]))
-  })
 })

@@ -1,8 +1,10 @@
 /** A command line is either obeyed or refused, and a refusal never prints a value. */
+import { readFileSync, writeFileSync } from "node:fs"
+import { join } from "node:path"
 import { expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as CommandInProcess from "../../support/CommandInProcess.ts"
-import { assertRefused, succeed } from "../../support/ProcessSealog.ts"
+import { assertRefused, succeed, temporaryDirectory } from "../../support/ProcessSealog.ts"
 import { servedNode } from "../../support/ServedNode.ts"
 
 const run = (line: string) => CommandInProcess.run(line.split(" "))
@@ -20,10 +22,7 @@ it.live.each([
   "kv put k --completions=sh",
   "kv put -h -- v",
   "kv get -hv",
-  "kv get --stale k -v",
-  "lock job df -h",
-  "lock job node --version",
-  "lock job ls --help"
+  "kv get --stale k -v"
 ])(
   "a command whose value looks like a built-in flag is refused, with the advice to put `--` before the value: `%s`",
   (line) => Effect.map(run(line), (ended) => assertRefused(ended, /put `--` before/))
@@ -62,7 +61,7 @@ it.live.each([
   "kv put k v --key-base64=zqzq",
   "kv range --prefix --zqzq",
   "kv range --limit zqzq",
-  "lock job mysql -pzqzq",
+  "lock job -pzqzq mysql",
   "kek generate --kek-pkcs11 pkcs11:?pin-value=zqzq"
 ])(
   "the error for an invalid command line does not repeat the typed value, which may be secret: %j",
@@ -121,20 +120,25 @@ it.live(
 )
 
 it.live.each(["run --prefix app/", "lock job"])(
-  "`%s` warns if it takes an argument after the child command as its own, instead of passing it to the child",
+  "`%s` passes on every argument after the name of its command",
   (start) =>
     Effect.gen(function* () {
       const at = `--endpoint ${(yield* servedNode).address}`
+      const job = join(yield* temporaryDirectory, "job")
+      writeFileSync(job, '#!/bin/sh\nprintf %s "$*" >"$0.out"', { mode: 0o700 })
       yield* run(`kv put app/A 1 ${at}`)
-      for (const [rest, names] of [
-        ["true --json x --log-level=error", "--json, --log-level"],
-        ["true --config /dev/null", "--config"],
-        ["true x -- --watch", "the first --"],
-        ["true x", undefined],
-        ["--json -- true --json -- x", undefined]
-      ]) {
-        const { code, stderr } = yield* run(`${start} ${at} ${rest}`)
-        expect([code, /\((.*)\).*put `--` before/.exec(stderr)?.[1]], stderr).toEqual([0, names])
-      }
+      for (const rest of [
+        "--json x --log-level=error",
+        "--config missing --endpoint 127.0.0.1:1",
+        "x -- --watch",
+        "--ttl 1h --prefix b/",
+        "--help",
+        "-h -v -pzqzq"
+      ])
+        for (const separator of ["", "-- "]) {
+          const ended = yield* run(`${start} ${at} ${separator}${job} ${rest}`)
+          expect(ended).toMatchObject({ code: 0, stderr: "", stdout: "" })
+          expect(readFileSync(`${job}.out`, "utf8")).toBe(rest)
+        }
     })
 )

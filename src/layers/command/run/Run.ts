@@ -14,9 +14,7 @@ import { KvStore } from "../../../services/requests/KvStore.ts"
 import * as WholePrefix from "../../operations/WholePrefix.ts"
 import * as ChildExit from "../ChildExit.ts"
 import * as Client from "../Client.ts"
-import * as Flags from "../Flags.ts"
 import * as Keyboard from "../Keyboard.ts"
-import * as Output from "../Output.ts"
 import { CommandProcess } from "../Process.ts"
 import * as ProcessTree from "../ProcessTree.ts"
 import * as Signals from "../Signals.ts"
@@ -75,7 +73,13 @@ export const command = Command.make(
         () => "Expected a prefix that is not empty"
       )
     ),
-    override: Flags.toggle("override", "Let keys replace variables that are already set"),
+    override: Flag.Boolean("override").pipe(
+      Flag.withOptionalValue("true"),
+      Flag.withDescription(
+        "Let keys replace variables that are already set; with --no-override, those variables stay"
+      ),
+      Client.given
+    ),
     allow: Flag.String("allow").pipe(
       Flag.withMetavar("VARIABLE"),
       Flag.withDescription(
@@ -95,11 +99,6 @@ export const command = Command.make(
     if (settings.length === 0) return yield* new PrefixEmpty()
     const { env } = yield* CommandProcess
     const variables = yield* Effect.fromResult(Variables.of(settings, { ...options, env }))
-    if (variables.keptNames.length > 0) {
-      yield* Output.complain(
-        `these variables are already set, and keep their values: ${variables.keptNames.join(", ")}; to use the stored values, pass --override`
-      )
-    }
-    yield* run(line, variables.env, keyboard)
+    yield* run(line, variables, keyboard)
   }, Effect.scoped)
 ).pipe(Command.withDescription("Run a command with the keys of a prefix as environment variables"))

@@ -19,19 +19,22 @@ export class VariableRefused extends Data.TaggedError("VariableRefused")<{
   }
 }
 
+/** An image's default password must not win, and neither must a production database in a test. */
+export class VariablesDiffer extends Data.TaggedError("VariablesDiffer")<{
+  readonly names: ReadonlyArray<string>
+}> {
+  override get message(): string {
+    return `the command was not started, because these variables are set, and differ from their stored values: ${this.names.join(", ")}. Pass --override to use the stored values, or --no-override to keep the variables`
+  }
+}
+
 export interface Options {
   readonly prefix: string
   readonly env: NodeJS.ProcessEnv
-  /** Whether keys replace the variables of `env`. */
-  readonly override: boolean
+  /** Whether keys replace the variables of `env`. Without a choice, a difference is refused. */
+  readonly override: boolean | undefined
   /** The variables that a key may set, even if they load code or are in `env`. */
   readonly allow: ReadonlyArray<string>
-}
-
-export interface Variables {
-  readonly env: NodeJS.ProcessEnv
-  /** The variables that keep an inherited value, although their key has another value. */
-  readonly keptNames: ReadonlyArray<string>
 }
 
 /** Linux's limit for `NAME=VALUE` with its final NUL byte. It applies here on every system. */
@@ -40,10 +43,10 @@ const variableBytesMax = 128 * 1_024
 export function of(
   settings: ReadonlyArray<Setting>,
   { allow, env, override, prefix }: Options
-): Result.Result<Variables, VariableRefused> {
+): Result.Result<NodeJS.ProcessEnv, VariableRefused | VariablesDiffer> {
   const variables = new Map(Object.entries(env))
   const keys = new Map<string, string>()
-  const keptNames: Array<string> = []
+  const names: Array<string> = []
   for (const setting of settings) {
     const text = setting.name.toString()
     const name = variableOf(text)
@@ -62,10 +65,12 @@ export function of(
       )
     }
     const value = setting.value.toString()
-    if (variables.get(name) === undefined || override || isAllowed) variables.set(name, value)
-    else if (variables.get(name) !== value) keptNames.push(name)
+    if (!variables.get(name) || override || isAllowed) variables.set(name, value)
+    else if (variables.get(name) !== value) names.push(name)
   }
-  return Result.succeed({ env: Object.fromEntries(variables), keptNames })
+  return names.length > 0 && override === undefined
+    ? Result.fail(new VariablesDiffer({ names }))
+    : Result.succeed(Object.fromEntries(variables))
 }
 
 function problemOf(name: string, value: Buffer): string | undefined {

@@ -91,6 +91,8 @@ const read = (path: string) =>
       invalid(message)
     )
     const lines = ConfigLines.of(text)
+    const cut = lines.findings.find(({ kind }) => kind === "cut")
+    if (cut !== undefined) return yield* invalid(cut.reason)
     const unknownName = [...lines.values.keys()].find(
       (name) => name.startsWith("SEALOG_") && !Flags.variables.has(name)
     )
@@ -152,7 +154,9 @@ export const Findings: Context.Reference<ReadonlyArray<Finding>> = Context.Refer
 /** Returns the findings that matter for a command with these KEK flags. */
 export const findingsFor = (flags: KekSource.KekFlags): Effect.Effect<ReadonlyArray<Finding>> =>
   Effect.map(Findings, (findings) =>
-    findings.filter(({ kind }) => kind !== "noKek" || !KekSource.isGiven(flags))
+    findings.filter(({ kind }) =>
+      kind === "noKek" ? !KekSource.isGiven(flags) : kind !== "cutLog"
+    )
   )
 
 export const warningOf = ({ path, reason }: Finding): string =>

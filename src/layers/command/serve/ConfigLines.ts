@@ -12,11 +12,12 @@ export interface Finding {
   /**
    * - `unreadable`: the line might hide any setting.
    * - `noKek`: the line was meant to set a KEK. That is harmless if the KEK has another source.
-   * - `cut`: the value ends at a `#`.
+   * - `cut`: the part of the value before a `#` is in use, and releases before 2.0.0 took only that part.
+   * - `cutLog`: the same may hold for the log's name. Only the database can tell, so nothing is printed.
    * - `replaced`: the line replaces a list, and does not add to it.
    * - `noFile`: the path of the file is empty.
    */
-  readonly kind: "unreadable" | "noKek" | "cut" | "replaced" | "noFile"
+  readonly kind: "unreadable" | "noKek" | "cut" | "cutLog" | "replaced" | "noFile"
   /** Names the line or the variable, but never contains a value. */
   readonly reason: string
 }
@@ -38,7 +39,7 @@ export function of(text: string): ConfigLines {
       if (findings.filter((other) => other.kind === kind).length === findingsMax) return
       findings.push({ kind, reason: `line ${line}: ${reason}` })
     }
-    const value = valueOf(assignment)
+    const value = quote === '"' ? assignment.value.replaceAll("\\n", "\n") : assignment.value
     const problem = assignment.problem ?? hiddenSettingOf(assignment)
     if (problem !== undefined) report("unreadable", problem)
     else if (kekVariables.includes(name)) {
@@ -46,10 +47,11 @@ export function of(text: string): ConfigLines {
     } else if (/kek[-_.]?(file|env|command|pkcs11)$/i.test(name)) {
       report("noKek", UnknownSettings.sentenceOf(name))
     }
-    if (quote === undefined && value !== assignment.value) {
+    const cutKind = quote === undefined && value.includes("#") && cutKindOf(name, beforeHash(value))
+    if (cutKind) {
       report(
-        "cut",
-        `only the part of ${name} before # is used. If that is right, put a space before #; otherwise quote the value`
+        cutKind,
+        `${name} has a #, and the part before it is in use. If the # begins a comment, put a space before it; otherwise quote the value`
       )
     }
     if (
@@ -100,17 +102,14 @@ function hiddenSettingOf({ name, value }: EnvFile.Assignment): string | undefine
 
 const isFile = (path: string): boolean => existsSync(path) && !statSync(path).isDirectory()
 
-/**
- * Earlier releases cut an unquoted value at any `#`. A `#` now belongs to a path, unless the shorter path is
- * in use. Otherwise an upgraded node would lose its KEK, or found a new cluster next to its data.
- */
-function valueOf({ name, quote, value }: EnvFile.Assignment): string {
-  if (quote !== undefined) return quote === '"' ? value.replaceAll("\\n", "\n") : value
-  const cut = value.split("#", 1)[0]!
-  if (cut === value || cut === "") return cut
-  if (name === "SEALOG_DATA_DIR") return UnknownSettings.hasData(cut) ? cut : value
-  if (/^SEALOG_(\w+_FILE|ACCESS|BOOTSTRAP_SECRET)$/.test(name)) return isFile(cut) ? cut : value
-  // Any other value, such as a command, can contain a path.
-  const word = value.split(/[\s"'=&;,|<:]/).find((each) => each.includes("#"))!
-  return existsSync(word) && !isFile(word.split("#", 1)[0]!) ? value : cut
+export const beforeHash = (value: string): string => value.split("#", 1)[0]!
+
+/** With the whole value, an upgraded node would lose its KEK, or found a new cluster next to its data. */
+function cutKindOf(name: string, cut: string): Finding["kind"] | undefined {
+  if (name === "SEALOG_DATABASE_LOG") return "cutLog"
+  const isInUse =
+    name === "SEALOG_DATA_DIR"
+      ? cut !== "" && UnknownSettings.hasData(cut)
+      : /^SEALOG_(\w+_FILE|ACCESS|BOOTSTRAP_SECRET)$/.test(name) && isFile(cut)
+  return isInUse ? "cut" : undefined
 }

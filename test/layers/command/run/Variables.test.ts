@@ -9,7 +9,7 @@ const convert = (keys: Record<string, string | Buffer>, options?: Partial<Variab
       name: Buffer.from(name),
       value: Buffer.from(value)
     })),
-    { prefix: "app/", env: {}, override: false, allow: [], ...options }
+    { prefix: "app/", env: {}, override: undefined, allow: [], ...options }
   ).pipe(
     Result.mapError(({ message }) => message),
     Result.merge
@@ -17,21 +17,17 @@ const convert = (keys: Record<string, string | Buffer>, options?: Partial<Variab
 
 it("`sealog run` turns keys into environment variables, with underscores for the separators in their names and with unchanged values", () => {
   const keys = { NODE_ENV: "", toString: "\ufeffé=\n", ["__proto__"]: "x", DB_PATH: "$HOME" }
-  expect(convert({ ...keys, "a/b.c-D": "1" })).toEqual({
-    env: { ...keys, a_b_c_D: "1" },
-    keptNames: []
-  })
+  expect(convert({ ...keys, "a/b.c-D": "1" })).toEqual({ ...keys, a_b_c_D: "1" })
 })
 
-it("`sealog run` lets a key replace an existing environment variable only if a flag allows it", () => {
-  const keys = { A: "1", B: "2", C: "3" }
-  const env = { A: "", B: "b", C: "3" }
-  expect(convert(keys, { env })).toEqual({ env, keptNames: ["A", "B"] })
-  expect(convert(keys, { env, allow: ["A"] })).toEqual({
-    env: { ...env, A: "1" },
-    keptNames: ["B"]
-  })
-  expect(convert(keys, { env, override: true })).toEqual({ env: keys, keptNames: [] })
+it("`sealog run` refuses a set variable that differs from its key, unless a flag chooses one", () => {
+  const keys = { A: "zq", B: "zq", C: "3", D: "" }
+  const env = { A: "", B: "zqzq", C: "3", D: "zq" }
+  expect(convert(keys, { env })).toMatch(/values: B, D\. .*--override.*--no-override/)
+  expect(convert(keys, { env })).not.toContain("zq")
+  expect(convert(keys, { env, allow: ["B", "D"] })).toEqual(keys)
+  expect(convert(keys, { env, override: true })).toEqual(keys)
+  expect(convert(keys, { env, override: false })).toEqual({ ...env, A: "zq" })
 })
 
 it.each(
@@ -41,7 +37,7 @@ it.each(
 )("`sealog run` sets a dangerous environment variable only if `--allow` names it: %s", (key) => {
   const name = key.replace("/", "_")
   expect(convert({ [key]: "x" }, { override: true, allow: ["ENV"] })).toContain(`--allow ${name}`)
-  expect(convert({ [key]: "x" }, { allow: [name] })).toMatchObject({ env: { [name]: "x" } })
+  expect(convert({ [key]: "x" }, { allow: [name] })).toEqual({ [name]: "x" })
 })
 
 it.each<[Record<string, string | Buffer>, RegExp]>([

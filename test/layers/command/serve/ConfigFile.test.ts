@@ -70,31 +70,44 @@ it.each([
   'A="x" y',
   'A="x\nB=1',
   "A=1\nA=2",
-  "SEALOG_NAME=n1#first",
   "A=\nB=x=y",
   "SEALOG_KEK_COMMAND=cat 'x y' | tool"
 ])("a config file is parsed to the same values as by Node.js's `parseEnv`: %j", (text) => {
   expect(Object.fromEntries(ConfigLines.of(text).values)).toEqual({ ...parseEnv(text) })
 })
 
-it.live(
-  "a # inside a path in the config file is part of the path, unless the text before it names an existing data directory or KEK file",
-  () =>
-    Effect.gen(function* () {
-      const folder = yield* temporaryDirectory
-      const [data, kek] = [join(folder, "data"), join(folder, "kek")]
-      const read = () => {
-        const { findings, values } = ConfigLines.of(
-          `SEALOG_DATA_DIR=${data}#1 # c\nSEALOG_KEK_FILE=${kek}#1\nSEALOG_KEK_COMMAND=cat ${kek}#1`
-        )
-        return [...values.values(), findings.length]
-      }
-      mkdirSync(join(data, "log"), { recursive: true })
-      writeFileSync(`${kek}#1`, "")
-      expect(read()).toEqual([`${data}#1`, `${kek}#1`, `cat ${kek}#1`, 0])
-      for (const file of [kek, join(data, "log/data.mdb")]) writeFileSync(file, "")
-      expect(read()).toEqual([data, kek, `cat ${kek}`, 3])
-    })
+it.each([
+  ["A=team#1/", "team#1/"],
+  ["A=#1", "#1"],
+  ["A=a#b # c", "a#b"],
+  ["A= #c", ""],
+  ["SEALOG_KEK_COMMAND=tool --id a#b", "tool --id a#b"]
+])("a setting keeps its #, unless a space precedes it: %j", (text, value) => {
+  const { findings, values } = ConfigLines.of(text)
+  expect([findings, [...values.values()]]).toEqual([[], [value]])
+})
+
+it.live("a node whose directory or KEK file ended at a # until now starts no new store", () =>
+  Effect.gen(function* () {
+    const folder = yield* temporaryDirectory
+    const [data, kek, path] = ["data", "kek", "env"].map((name) => join(folder, name))
+    const lines = [`SEALOG_DATA_DIR=${data}#1`, `SEALOG_KEK_FILE=${kek}#1`]
+    expect(ConfigLines.of(lines.join("\n")).findings).toEqual([])
+    mkdirSync(join(data!, "log"), { recursive: true })
+    for (const file of [kek!, join(data!, "log/data.mdb")]) writeFileSync(file, "")
+    for (const line of lines) {
+      writeFileSync(path!, `SEALOG_NAME=n1\nSEALOG_DATA_DIR=${data}2\n${line}`)
+      const ended = yield* CommandInProcess.run([
+        "serve",
+        "--listen=127.0.0.1:0",
+        "--config",
+        path!
+      ])
+      assertRefused(ended, /line 3: .*put a space before it; otherwise quote/)
+      expect(ConfigLines.of(line.replace(/=(.*)/, '="$1"')).findings).toEqual([])
+    }
+    expect([`${data}#1`, `${data}2`].filter(existsSync)).toEqual([])
+  })
 )
 
 it.each([
