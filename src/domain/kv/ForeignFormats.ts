@@ -26,6 +26,8 @@ export interface Reader {
   readonly end: () => Entries
   /** Describes what the input holds but the import does not keep. Call it after `end`. */
   readonly warning?: () => string | undefined
+  /** The number of keys that were skipped, because they had a lease. */
+  readonly leasedCount?: () => number
 }
 
 /** The command that writes each format. */
@@ -112,10 +114,12 @@ export function etcd(): Reader {
         `expected a key and a value in base64, with their revisions; ${adviceOf("etcd")}`
       )
     const { key, lease = 0, value = noBytes } = fields.success
-    if (lease !== 0) leasedCount += 1
     hasValue ||= value.length > 0
     if (!hasValue && count > valuelessEntriesMax) return noValues()
-    return Result.map(checkSize(place, { key, value }), (entry) => void entries.push(entry))
+    return Result.map(checkSize(place, { key, value }), (entry) => {
+      if (lease === 0) entries.push(entry)
+      else leasedCount += 1
+    })
   }
   const finish = ({ content }: Part): Entries => {
     const rest = decodeEtcdRest(content)
@@ -130,10 +134,7 @@ export function etcd(): Reader {
   return {
     push: (piece) => Result.map(parts.push(piece, add), () => (hasValue ? entries.splice(0) : [])),
     end: () => Result.flatMap(parts.end(add), finish),
-    warning: () =>
-      leasedCount === 0
-        ? undefined
-        : `${leasedCount} of the keys had a lease in etcd, but will not expire here; delete keys that stand for locks or running processes`
+    leasedCount: () => leasedCount
   }
 }
 

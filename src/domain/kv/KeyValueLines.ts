@@ -4,7 +4,7 @@
  * Shape: `{"key":text,"value":text}`. The fields `keyBase64` and `valueBase64` hold arbitrary bytes. A line
  * can have both the text and the base64 form if they agree. Revision fields are ignored, so the output of
  * `kv range --json` is valid input. Any other field is rejected, because ignoring it could lose a value.
- * The exceptions are `expiresAt`, which is kept, and `lease`, which is dropped with a warning.
+ * The exceptions are `expiresAt`, which is kept, and `lease`, whose key is skipped.
  *
  * A value that is a number, a boolean, an object or a list is stored as its JSON text, exactly as written.
  * `null` is rejected, because it could mean the text "null", an empty value or a missing key.
@@ -66,12 +66,10 @@ type Entries = Result.Result<ReadonlyArray<ExportFormat.ExportedEntry>, Refusal>
  */
 export class KeyValueReader {
   private readonly lines = new SavedTextReader({ lineBytesMax })
-  private leasedCount = 0
+  private skippedCount = 0
 
-  warning(): string | undefined {
-    return this.leasedCount === 0
-      ? undefined
-      : `${this.leasedCount} keys had a lease, and now never expire`
+  leasedCount(): number {
+    return this.skippedCount
   }
 
   /** Reads the next piece of input, and returns the entries of all lines that are now complete. */
@@ -95,8 +93,8 @@ export class KeyValueReader {
       if (line.success.text.trim() === "") continue
       const entry = entryOf(line.success)
       if (Result.isFailure(entry)) return Result.fail(entry.failure)
-      if (entry.success.isLeased) this.leasedCount += 1
-      entries.push(entry.success)
+      if (entry.success.isLeased) this.skippedCount += 1
+      else entries.push(entry.success)
     }
   }
 }

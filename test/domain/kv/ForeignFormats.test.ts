@@ -9,7 +9,7 @@ const revisions = '"create_revision":2,"mod_revision":2,"version":1'
 const etcdOf = (entries: string): string => `{"header":{"revision":5},"kvs":[${entries}],"count":2}`
 const blank = `{"key":"YQ==",${revisions}}`
 const etcd = etcdOf(
-  `${blank},{"key":"/w==",${revisions},"value":"AP8=","lease":7587899851867861512}`
+  `${blank},{"key":"/w==",${revisions},"value":"AP8="},{"key":"bA==",${revisions},"lease":7587899851867861512}`
 )
 const flagged = '{"key": "d/\\"]}", "flags": 7, "value": "eA=="}'
 const consul = `[\n\t{"key": "d/", "flags": 0, "value": ""},\n\t${flagged}\n]`
@@ -42,7 +42,7 @@ function read(
 }
 
 it.each([
-  ["etcd", etcd, { a: "", "\xff": "\0\xff" }, /^1 .*lease/],
+  ["etcd", etcd, { a: "", "\xff": "\0\xff" }, /^$/],
   ["etcd", '{"header":{"revision":5}}', {}, /^$/],
   ["consul", consul, { "d/": "", 'd/"]}': "x" }, /^1 .*flags/],
   ["consul", "[]", {}, /^$/],

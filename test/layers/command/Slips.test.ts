@@ -1,4 +1,4 @@
-/** A command warns of a likely slip, such as an unset variable. Its result and exit code stay the same. */
+/** A likely slip, such as an unset variable, loses nothing. */
 import { spawnSync } from "node:child_process"
 import { writeFileSync } from "node:fs"
 import { join } from "node:path"
@@ -9,13 +9,13 @@ import * as Manual from "../../support/Manual.ts"
 import { temporaryDirectory } from "../../support/ProcessSealog.ts"
 import { servedNode } from "../../support/ServedNode.ts"
 
-/** Runs commands that must succeed on one node. The word `""` is an empty argument. */
+/** Runs commands on one node, and expects their exit code. The word `""` is an empty argument. */
 const commandOf = (address: string) =>
-  Effect.fnUntraced(function* (line: string, input = "") {
+  Effect.fnUntraced(function* (line: string, input = "", code = 0) {
     const words = line.split(" ").map((word) => (word === '""' ? "" : word))
     const environment = { SEALOG_ENDPOINT: address }
     const ended = yield* CommandInProcess.run(words, { environment, input })
-    expect(ended.code, `${line}: ${ended.stderr}`).toBe(0)
+    expect(ended.code, `${line}: ${ended.stderr}`).toBe(code)
     return ended
   })
 
@@ -46,38 +46,54 @@ it.live("`access add` warns if its prefix is empty or also opens its neighbours"
   })
 )
 
-it.live(
-  "`kv put` warns when it stores an empty input, a bare line break or a dash after `--`",
-  () =>
-    Effect.gen(function* () {
-      const sealog = yield* commandOfNode
-      const empty = join(yield* temporaryDirectory, "empty")
-      writeFileSync(empty, "")
-      for (const [line, input, value, warning] of [
-        ["k -", "", "", /^sealog: warning: stored an empty value, because stdin is empty; .*\n$/],
-        ["k -", "\n", "\n", /stored only a line break/],
-        [`k --file ${empty}`, "", "", /stored an empty value/],
-        ["k --file -", "\r\n", "\r\n", /stored only a line break/],
-        ["-- k -", "secret", "-", /stored a dash.*`kv put --file - -- KEY`/],
-        ["--file - -- k", "secret", "secret", /^$/],
-        ["k -- -", "", "-", /stored a dash/],
-        ["k -- -x", "", "-x", /^$/],
-        ['k ""', "", "", /^$/],
-        ["k -", "-", "-", /^$/],
-        ["k -", "x\n", "x\n", /^$/]
-      ] as const) {
-        const { stderr, stdout } = yield* sealog(`kv put ${line}`, input)
-        expect(stderr, line).toMatch(warning)
-        expect(stdout).toMatch(/^revision \d+\n$/)
-        expect((yield* sealog("kv get k --raw")).stdout, line).toBe(value)
-      }
-    })
+it.live("`kv put` replaces no value with an empty pipe, or with a lone line end", () =>
+  Effect.gen(function* () {
+    const sealog = yield* commandOfNode
+    yield* sealog("kv put k secret")
+    for (const line of ["k -", "-- k -", "k --file -", "k --file /dev/stdin", "k --file /dev/null"])
+      for (const input of ["", "\n", "\r\n"])
+        expect((yield* sealog(`kv put ${line}`, input, 1)).stderr).toContain('pass "" as VALUE')
+    expect((yield* sealog("kv get k --raw")).stdout).toBe("secret")
+  })
 )
 
-it.live("a `kv put` that fails does not claim to have stored an empty value", () =>
-  Effect.map(CommandInProcess.run(["kv", "put", "k", "-"]), ({ code, stderr }) => {
-    expect(code).not.toBe(0)
-    expect(stderr).not.toContain("stored")
+it.live("`kv put` stores an empty argument or file, and reads stdin for every `-`", () =>
+  Effect.gen(function* () {
+    const sealog = yield* commandOfNode
+    const empty = join(yield* temporaryDirectory, "empty")
+    writeFileSync(empty, "")
+    for (const [line, input, value] of [
+      ["-- k -", "secret", "secret"],
+      [`k --file ${empty}`, "", ""],
+      ["k -- -", "other", "other"],
+      ["k -- -x", "", "-x"],
+      ['k ""', "", ""],
+      ["k -", "-", "-"],
+      ["k -", "x\n", "x\n"]
+    ] as const) {
+      expect((yield* sealog(`kv put ${line}`, input)).stderr).toBe("")
+      expect((yield* sealog("kv get k --raw")).stdout, line).toBe(value)
+    }
+  })
+)
+
+it.live("`kv import` refuses an empty prefix and an empty pipe, and skips leased keys", () =>
+  Effect.gen(function* () {
+    const sealog = yield* commandOfNode
+    const { stderr } = yield* sealog('kv import --format env --prefix ""', "A=1\n", 1)
+    expect(stderr).toContain("omit --prefix")
+    for (const format of ["export", "jsonl", "csv", "etcd", "consul", "vault", "env"])
+      for (const input of ["", "\n"]) yield* sealog(`kv import --format ${format}`, input, 1)
+    yield* sealog("kv import --format csv", "key,value\n")
+    const revisions = '"create_revision":2,"mod_revision":2,"version":1'
+    for (const [format, input] of [
+      ["etcd", `{"header":{},"kvs":[{"key":"YQ==","value":"eA==",${revisions},"lease":7}]}`],
+      ["jsonl", `{"key":"a","value":"x","lease":"${"ab".repeat(16)}"}`]
+    ]) {
+      const { stdout } = yield* sealog(`kv import --json --format ${format}`, input)
+      expect(JSON.parse(stdout)).toMatchObject({ count: 0, skippedLeased: 1 })
+    }
+    expect((yield* sealog("kv range --count")).stdout).toBe("0\n")
   })
 )
 
@@ -91,16 +107,10 @@ it("the manual's recipe for a secret runs `kv put` only if the variable has a va
   expect([{}, { PASSWORD: "" }, { PASSWORD: "a b" }].map(outputWith)).toEqual(["", "", "put a b\n"])
 })
 
-it.live("`kv delete --all` and `kv import` warn of an empty bound or prefix, but not of none", () =>
+it.live("`kv delete --all` warns of an empty bound or prefix, but not of none", () =>
   Effect.gen(function* () {
     const sealog = yield* commandOfNode
-    const load = (flags: string) => sealog(`kv import --json --format env${flags}`, "A=1\n")
-    expect((yield* load("")).stderr).toBe("")
-    expect((yield* load(" --prefix app/")).stderr).toBe("")
-    const { stderr, stdout } = yield* load(' --prefix ""')
-    expect(stderr).toContain("warning: --prefix is empty")
-    expect(JSON.parse(stdout)).toEqual({ count: 1, revision: 3 })
-
+    for (const key of ["a", "b"]) yield* sealog(`kv put ${key} 1`)
     expect((yield* sealog("kv delete --all --dry-run")).stderr).toBe("")
     for (const flags of ['--from "" --dry-run', '--until "" --dry-run', '--prefix ""']) {
       expect(yield* sealog(`kv delete --all ${flags}`)).toMatchObject({
