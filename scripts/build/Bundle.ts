@@ -28,7 +28,7 @@ export async function write(options: Options): Promise<ReadonlyArray<string>> {
     ...relativeTo(options.root),
     input: { ...options.programs },
     platform: "node",
-    external: [/^node:/, "lmdb"],
+    external: [/^node:/, "koffi", "lmdb"],
     plugins: options.isInPlace === true ? [sourcePlaces] : []
   })
   const { output } = await bundle.write({

@@ -34,7 +34,7 @@ const hook = `
 import { registerHooks } from "node:module"
 registerHooks({
   resolve: (specifier, context, next) => {
-    if (/^(lmdb|msgpackr|msgpackr-extract)(\\/|$)/.test(specifier)) {
+    if (/^(koffi|lmdb|msgpackr|msgpackr-extract)(\\/|$)/.test(specifier)) {
       throw new Error("refused: " + specifier)
     }
     return next(specifier, context)
@@ -77,7 +77,7 @@ describe("the entry point `sealog/client`", () => {
     expect([status, stdout], stderr).toEqual([0, "EndpointUnreachable"])
     const node = imported("src/index.ts")
     expect(node.status).toBe(1)
-    expect(node.stderr).toContain("refused: lmdb")
+    expect(node.stderr).toMatch(/refused: (koffi|lmdb)/)
   })
 
   it("and the main entry point load without Effect's CircuitBreaker module, which only SealogCircuitBreakerStore needs", () => {

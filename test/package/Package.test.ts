@@ -197,7 +197,7 @@ describe("the npm package", () => {
       const addons = "process.report.getReport().sharedObjects"
       const { stdout } = await node(
         "-e",
-        `await import("${entry}"); console.log(/lmdb/.test(${addons}))`
+        `await import("${entry}"); console.log(/koffi|lmdb/.test(${addons}))`
       )
       return stdout
     }

@@ -148,7 +148,14 @@ function otherProgramsOf(checkout: string, manual: ManualSuite.Manual) {
 async function install(project: string, { client, sealog }: Tarball.Tarballs): Promise<void> {
   await Tarball.unpack(sealog, join(project, "node_modules/sealog"))
   await Tarball.unpack(client, join(project, "node_modules/sealog-client"))
-  for (const name of ["effect", "@effect/platform-node", "@effect/sql-pg", "@types/node", "lmdb"]) {
+  for (const name of [
+    "effect",
+    "@effect/platform-node",
+    "@effect/sql-pg",
+    "@types/node",
+    "koffi",
+    "lmdb"
+  ]) {
     Tarball.link(project, name)
   }
   writeFileSync(join(project, "package.json"), JSON.stringify({ type: "module" }))

@@ -74,7 +74,7 @@ export function tarballSuite(built: () => Tarball.Tarballs): void {
     tarballs = built()
     await Tarball.unpack(tarballs.sealog, sealog)
     await Tarball.unpack(tarballs.client, client)
-    for (const name of [...peers, "lmdb"]) Tarball.link(nodeProject, name)
+    for (const name of [...peers, "koffi", "lmdb"]) Tarball.link(nodeProject, name)
     for (const name of [...peers, "@types/node"]) Tarball.link(clientProject, name)
     writeProject(nodeProject)
     writeProject(clientProject)
@@ -244,9 +244,9 @@ export function tarballSuite(built: () => Tarball.Tarballs): void {
       expect(await runClient(directory, "bundle.mjs")).toEqual(printsOneEntry)
     })
 
-    it("runs with only the lmdb package installed if it embeds a node", async () => {
-      const directory = await bundled(join(nodeProject, "program.js"), ["lmdb"])
-      Tarball.link(directory, "lmdb")
+    it("runs with only the packages koffi and lmdb installed if it embeds a node", async () => {
+      const directory = await bundled(join(nodeProject, "program.js"), ["koffi", "lmdb"])
+      for (const name of ["koffi", "lmdb"]) Tarball.link(directory, name)
       const { code, stderr, stdout } = await run(directory, process.execPath, "bundle.mjs")
       expect(code, stderr).toBe(0)
       expect(stdout).toMatch(/^kept$/m)
@@ -273,15 +273,16 @@ export function tarballSuite(built: () => Tarball.Tarballs): void {
       context.skip(!isReached, reason)
       const { project, warnings } = await install(tarballs.client)
       expect(warnings).toEqual([])
-      expect(existsSync(join(project, "node_modules/lmdb"))).toBe(false)
+      for (const name of ["koffi", "lmdb"])
+        expect(existsSync(join(project, "node_modules", name))).toBe(false)
       writeFileSync(join(project, "program.ts"), clientProgram)
       expect(await runClient(project, "program.ts")).toEqual(printsOneEntry)
     })
 
-    it("installs sealog without a warning if LMDB's install scripts are disabled, and LMDB still works", async (context) => {
+    it("installs sealog without a warning if the install scripts of its dependencies are disabled, and a node still works", async (context) => {
       const isReached = await GitInstall.reachesRegistry()
       context.skip(!isReached, reason)
-      const allowScripts = { lmdb: false, "msgpackr-extract": false }
+      const allowScripts = { koffi: false, lmdb: false, "msgpackr-extract": false }
       const { project, warnings } = await install(tarballs.sealog, { allowScripts })
       expect(warnings).toEqual([])
       writeFileSync(join(project, "program.js"), nodeProgram)

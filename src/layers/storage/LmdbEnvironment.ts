@@ -19,6 +19,7 @@ import { hasCorruptionCode } from "../../domain/integrity/StateDamage.ts"
 import * as Limits from "../../domain/Limits.ts"
 import { DataDirectoryFailure } from "../../domain/state/Errors.ts"
 import * as PathAccess from "../runtime/PathAccess.ts"
+import * as CloseOnExec from "./CloseOnExec.ts"
 import { sayOnce } from "./LmdbFailure.ts"
 import * as LmdbFile from "./LmdbFile.ts"
 import * as LmdbHeader from "./LmdbHeader.ts"
@@ -223,6 +224,7 @@ function openAt<Name extends string>(
   })
   sayOnce(root)
   try {
+    CloseOnExec.mark(LmdbFile.dataFileOf(path))
     checkTableNames(path, root, options.tables)
     const tables = Object.fromEntries(
       options.tables.map((name) => [

@@ -36,7 +36,7 @@ const place = Effect.gen(function* () {
     root,
     fileIn,
     warnings: () => lines.all.map(({ message }) => message),
-    /** Keeps a descriptor of the file, as a child process does. Returns a function that reads its size. */
+    /** Keeps a descriptor of the file, as another process may. Returns a function that reads its size. */
     inherit: (folder: string) =>
       Effect.acquireRelease(
         Effect.sync(() => fs.openSync(fileIn(folder), "r")),

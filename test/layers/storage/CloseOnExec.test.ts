@@ -1,0 +1,91 @@
+/** SPEC §8: a child process inherits none of a node's files, whenever the node has opened them. */
+import { execFileSync } from "node:child_process"
+import { closeSync, existsSync, openSync } from "node:fs"
+import { join } from "node:path"
+import { Worker } from "node:worker_threads"
+import { beforeEach, expect, it } from "@effect/vitest"
+import * as Effect from "effect/Effect"
+import * as Layer from "effect/Layer"
+import * as Option from "effect/Option"
+import * as TemporaryDirectory from "../../../scripts/processes/TemporaryDirectory.ts"
+import { KekProviderNone, open } from "../../../src/index.ts"
+import { RaftLogStore } from "../../../src/services/storage/RaftLogStore.ts"
+import { StateCondition } from "../../../src/services/storage/StateCondition.ts"
+import { StateStore } from "../../../src/services/storage/StateStore.ts"
+import { MemoryDatabase, SharedLogMemory, SharedNode } from "../../../src/shared.ts"
+import { replaceState, storesIn } from "../../support/SnapshotStores.ts"
+
+beforeEach(({ skip }) => skip(!existsSync("/proc/self/fd"), "this system has no /proc"))
+
+/** Lists the descriptors of a real child that lead into the directory. */
+const inheritedFrom = (directory: string) =>
+  Effect.sync(() =>
+    execFileSync("sh", ["-c", "ls -l /proc/$$/fd"], { encoding: "utf8" })
+      .split("\n")
+      .filter((line) => line.includes(directory))
+  )
+
+const fresh = TemporaryDirectory.make("close-on-exec")
+
+it.live("a child holds no file after a start, a new log, a new state or a staged state", () =>
+  Effect.gen(function* () {
+    const directory = yield* fresh
+    const steps = Effect.gen(function* () {
+      const { setAside } = Option.getOrThrow(yield* Effect.serviceOption(StateCondition))
+      const { stage } = yield* StateStore
+      const { writeAnew } = yield* RaftLogStore
+      for (const step of [Effect.void, writeAnew, replaceState, setAside, replaceState, stage]) {
+        yield* step
+        expect(yield* inheritedFrom(directory)).toEqual([])
+      }
+    }).pipe(Effect.scoped, Effect.provide(storesIn(directory)))
+    yield* Effect.andThen(steps, steps)
+  })
+)
+
+it.live("a child holds no file of `open` in a process whose descriptors have gaps", () =>
+  Effect.gen(function* () {
+    const directory = yield* fresh
+    const descriptors = Array.from({ length: 200 }, () => openSync("/dev/null", "r"))
+    const close = (isGap: boolean) => {
+      for (const each of descriptors) if ((each % 20 === 0) === isGap) closeSync(each)
+    }
+    yield* Effect.addFinalizer(() => Effect.sync(() => close(false)))
+    close(true)
+    yield* Effect.acquireRelease(
+      Effect.promise(() => open({ directory, plaintext: true })),
+      (store) => Effect.promise(() => store.close())
+    )
+    expect(yield* inheritedFrom(directory)).toEqual([])
+  })
+)
+
+it.live("a child holds no file of the directory of a log in a database", () =>
+  Effect.gen(function* () {
+    const directory = yield* fresh
+    const log = SharedLogMemory.layer({ database: new MemoryDatabase(), log: "orders" })
+    const node = Layer.provide(SharedNode.layerKv({ directory }), [log, KekProviderNone.layer])
+    expect(yield* Effect.provide(inheritedFrom(directory), node)).toEqual([])
+  })
+)
+
+it.live("a child holds no file that a worker thread has opened", () =>
+  Effect.gen(function* () {
+    const directory = yield* fresh
+    const entry = join(import.meta.dirname, "../../../src/index.ts")
+    const program = `
+      const { parentPort, workerData: { directory, entry } } = require("node:worker_threads")
+      import(entry).then(async ({ open }) => {
+        const store = await open({ directory, plaintext: true })
+        parentPort.once("message", () => store.close()).postMessage("open")
+      })`
+    const worker = new Worker(program, { eval: true, workerData: { directory, entry } })
+    const next = (event: string) =>
+      Effect.promise(() => new Promise((done, fail) => worker.once(event, done).on("error", fail)))
+    yield* next("message")
+    const inherited = yield* inheritedFrom(directory)
+    worker.postMessage("close")
+    yield* next("exit")
+    expect(inherited).toEqual([])
+  })
+)
