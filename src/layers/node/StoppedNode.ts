@@ -4,6 +4,7 @@
  * The layer takes the directory's lock. So the layer fails if the node is running, and the node cannot start
  * while the layer is open. A directory without a node's data is rejected, never initialized.
  */
+
 import { existsSync } from "node:fs"
 import { join } from "node:path"
 import * as Effect from "effect/Effect"
@@ -12,16 +13,21 @@ import { NoNodeInDirectory } from "../../domain/state/Errors.ts"
 import * as TransportNone from "../peer/TransportNone.ts"
 import * as PathAccess from "../runtime/PathAccess.ts"
 import * as DatabaseCache from "../storage/DatabaseCache.ts"
+import * as OwnFiles from "../storage/OwnFiles.ts"
 import * as Node from "./Node.ts"
 
 export const stores = ({ directory, mayBeMoved }: Parameters<typeof Node.storesOffline>[0]) =>
   Layer.unwrap(
     Effect.suspend(() =>
-      existsSync(join(directory, "log"))
+      hasLog(directory)
         ? Effect.succeed(Node.storesOffline({ directory, mayBeMoved }))
         : Effect.fail(absenceIn(directory))
     )
   )
+
+/** Whether the directory has a folder `log` that may be a node's. */
+export const hasLog = (directory: string): boolean =>
+  existsSync(join(directory, "log")) && OwnFiles.obstacleIn(directory) === undefined
 
 /** The error for a directory in which this process sees no log. */
 export const absenceIn = (directory: string): NoNodeInDirectory =>
@@ -33,7 +39,8 @@ export const absenceIn = (directory: string): NoNodeInDirectory =>
 
 /** `serve` keeps its cache in a folder of its directory. The cache itself is a state without a log. */
 const isCache = (directory: string): boolean =>
-  DatabaseCache.isIn(directory) || existsSync(join(directory, "state"))
+  DatabaseCache.isIn(directory) ||
+  (existsSync(join(directory, "state")) && OwnFiles.obstacleIn(directory) === undefined)
 
 /** Whether a single node died because its directory belongs to a cluster. Only the open node knows that. */
 export const hasOtherMembers = (defect: unknown): boolean =>

@@ -10,7 +10,7 @@
  * Proof: `test/e2e/Recover.test.ts`, `test/security/RecoverHalted.test.ts`.
  */
 
-import { constants, existsSync } from "node:fs"
+import { constants } from "node:fs"
 import { cp } from "node:fs/promises"
 import { basename, dirname, resolve } from "node:path"
 import * as Cause from "effect/Cause"
@@ -380,7 +380,7 @@ const copyDirectory = Effect.fnUntraced(function* (directory: string, copy: stri
     new DataDirectoryFailure({ directory, operation: "copy", cause })
   const hasData = yield* Effect.try({
     try: () =>
-      existsSync(`${directory}/log`) ||
+      StoppedNode.hasLog(directory) ||
       (!PathAccess.isHidden(`${directory}/.`) && StateEnvironmentLmdb.isThere(directory)),
     catch: toFailure
   })

@@ -95,7 +95,10 @@ const showRows = <E>(total: Effect.Effect<number, E>) =>
 
 /** Replaces the state with an empty one, into which a whole log can be replayed. */
 export const emptyState = ({ directory, generation }: Place): Effect.Effect<Rescued, Failure> =>
-  StateEnvironmentLmdb.openStaged({ directory, groupId, mapSizeBytes }, generation).pipe(
+  Effect.orDie(LmdbRemoval.remove(pathOf({ directory, generation }))).pipe(
+    Effect.andThen(
+      StateEnvironmentLmdb.openStaged({ directory, groupId, mapSizeBytes }, generation)
+    ),
     Effect.flatMap(({ close }) => close),
     Effect.as({ appliedIndex: Position.noIndex, losses: [], obstacle: undefined })
   )

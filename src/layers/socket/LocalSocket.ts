@@ -93,7 +93,10 @@ export const listening = Effect.fnUntraced(function* <A, R>(
   const privatePath = join(privateDirectory, "S")
   const remove = (target: string) => rmSync(target, { force: true, recursive: true })
   const makePrivateDirectory = run(() => {
-    if (mayReplace) for (const leftover of [shortPath, privateDirectory]) remove(leftover)
+    if (mayReplace) {
+      rmSync(shortPath, { force: true })
+      remove(privateDirectory)
+    }
     mkdirSync(privateDirectory, { mode: 0o700 })
   })
   const publish = run(() => {

@@ -132,7 +132,7 @@ export const setAside = (
       const aside = join(directory, "state", asideName)
       const from = LmdbFile.dataFileOf(pathOf(directory, generation))
       const to = LmdbFile.dataFileOf(aside)
-      OwnerOnly.makeDirectory(aside)
+      if (!existsSync(aside)) OwnerOnly.makeDirectory(aside)
       // Some file systems have no hard links.
       await link(from, to).catch(() => copyFile(from, to))
       for (const path of [to, aside, dirname(aside)]) LmdbFile.syncDirectory(path)

@@ -4,7 +4,8 @@
  * Only names are read; no file is opened. The list includes old copies of the state, and LMDB directories
  * whose creation was interrupted. Proof: `test/layers/storage/LeftoverFiles.test.ts`.
  */
-import { type Dirent, existsSync, readdirSync } from "node:fs"
+
+import { type Dirent, existsSync, lstatSync, readdirSync } from "node:fs"
 import { join } from "node:path"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
@@ -12,23 +13,12 @@ import type { Remain } from "../../domain/audit/MemberAudit.ts"
 import { DataDirectory } from "../../services/storage/DataDirectory.ts"
 import { LeftoverFiles } from "../../services/storage/LeftoverFiles.ts"
 import { RaftLogStore } from "../../services/storage/RaftLogStore.ts"
-import * as Ballast from "./Ballast.ts"
-import * as NodeIdentityFile from "./NodeIdentityFile.ts"
-import * as PeerKeysFile from "./PeerKeysFile.ts"
+import * as OwnFiles from "./OwnFiles.ts"
 import * as Underway from "./Underway.ts"
 
 const remainsMax = 256
 
-/** The lock file, and the journal that an earlier release may have left next to it. */
-const lockNames = ["LOCK", "LOCK-journal"]
-const ownNames = [
-  ...lockNames,
-  Ballast.fileName,
-  NodeIdentityFile.fileName,
-  PeerKeysFile.fileName,
-  "log",
-  "state"
-]
+const ownNames = [...OwnFiles.fileNames, "log", "state"]
 const environmentNames = ["data.mdb", "lock.mdb", ...Underway.keptNames]
 /**
  * The directory in which fsck puts recovered files. It exists if the data directory is on its own disk.
@@ -36,9 +26,12 @@ const environmentNames = ["data.mdb", "lock.mdb", ...Underway.keptNames]
  */
 const lostAndFound = "lost+found"
 
-const kindOf = (folder: string, name: string): Remain["kind"] => {
-  if (name.endsWith(".unfinished")) return "unfinished"
-  return folder === "state" && /^(\d+|damaged)$/.test(name) ? "otherState" : "unknown"
+const kindOf = (directory: string, folder: string, name: string): Remain["kind"] => {
+  const isUnfinished = name.endsWith(".unfinished")
+  if (folder === "") return isUnfinished ? "unfinished" : "unknown"
+  if (folder !== "state") return OwnFiles.isUnfinished(name) ? "unfinished" : "unknown"
+  if (!OwnFiles.isState(directory, name)) return "unknown"
+  return isUnfinished ? "unfinished" : "otherState"
 }
 
 /** Lists the entries of a folder in the data directory, except for the expected names. */
@@ -52,9 +45,15 @@ const listRemains = (
     !entry.isSocket() && !entry.isFIFO() && !isEmptyOrUnreadable(directory, folder, entry)
   const path = join(directory, folder)
   if (!existsSync(path)) return []
-  return readdirSync(path, { withFileTypes: true })
-    .filter((entry) => !expectedNames.includes(entry.name) && holdsSomething(entry))
-    .map(({ name }) => ({ path: join(folder, name), kind: kindOf(folder, name) }))
+  return (
+    readdirSync(path, { withFileTypes: true })
+      .filter((entry) => !expectedNames.includes(entry.name) && holdsSomething(entry))
+      .map(({ name }) => ({ path: join(folder, name), kind: kindOf(directory, folder, name) }))
+      // A state that was removed just now would look like a foreign file.
+      .filter(
+        ({ path }) => lstatSync(join(directory, path), { throwIfNoEntry: false }) !== undefined
+      )
+  )
 }
 
 /**

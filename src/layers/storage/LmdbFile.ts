@@ -22,6 +22,7 @@ import { damageAdvice } from "../../domain/bytes/Errors.ts"
 import { FileDamaged } from "../../domain/integrity/StateDamage.ts"
 import * as DataDisks from "./DataDisks.ts"
 import * as OwnerOnly from "./OwnerOnly.ts"
+import * as OwnFiles from "./OwnFiles.ts"
 import * as Underway from "./Underway.ts"
 
 /**
@@ -91,7 +92,7 @@ export function succeed(path: string): void {
 /** Lists the paths of the unfinished files that a crash left in an environment. */
 export const unfinishedIn = (path: string): ReadonlyArray<string> =>
   (existsSync(path) ? readdirSync(path) : [])
-    .filter((name) => name.endsWith(unfinishedSuffix) && !Underway.keptNames.includes(name))
+    .filter((name) => OwnFiles.isUnfinished(name) && !Underway.keptNames.includes(name))
     .map((name) => join(path, name))
 
 /**
@@ -99,7 +100,7 @@ export const unfinishedIn = (path: string): ReadonlyArray<string> =>
  * directory is a sign that the data file was lost, so no environment is created there.
  */
 const isEmptyDisk = (path: string): boolean =>
-  readdirSync(path).every((name) => name === "lost+found" || name.endsWith(unfinishedSuffix)) &&
+  readdirSync(path).every((name) => OwnFiles.isIncidental(name) || OwnFiles.isUnfinished(name)) &&
   DataDisks.isApart(path)
 
 function makeParent(path: string): void {

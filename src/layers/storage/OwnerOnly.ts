@@ -1,6 +1,6 @@
 /**
- * Makes the contents of a data directory owner-only, whatever the umask: mode 0700 for directories and 0600
- * for files (SPEC §8).
+ * Makes the files of a node owner-only, whatever the umask: mode 0700 for directories and 0600 for files
+ * (SPEC §8).
  *
  * LMDB and SQLite create world-readable files. Such files can also result from copying the directory, or from
  * running an older release.
@@ -9,25 +9,14 @@
  * starting, but the node reports every file that other users can still read.
  * Proof: `test/layers/storage/OwnerOnly.test.ts`.
  */
-import {
-  chmodSync,
-  closeSync,
-  existsSync,
-  mkdirSync,
-  openSync,
-  readdirSync,
-  statSync
-} from "node:fs"
-import { dirname, join } from "node:path"
+import { chmodSync, closeSync, existsSync, mkdirSync, openSync, statSync } from "node:fs"
+import { dirname } from "node:path"
 import * as Result from "effect/Result"
 
 const directoryMode = 0o700
 const fileMode = 0o600
 const readByOthers = 0o044
 const traversedByOthers = 0o011
-
-/** The directory that a file system keeps at its root for recovered files. */
-const lostAndFound = "lost+found"
 
 /** Creates an owner-only directory. Throws if the directory exists, or on any file system error. */
 export function makeDirectory(path: string): void {
@@ -42,17 +31,10 @@ export function makeFile(path: string): void {
   chmodSync(path, fileMode)
 }
 
-/**
- * Recursively fixes the modes of the named files and directories. Returns the files that other users can
- * still read.
- */
-export const mend = (directory: string, names: ReadonlyArray<string>): ReadonlyArray<string> =>
-  names
-    .map((name) => join(directory, name))
-    .filter(existsSync)
-    .flatMap(fixModes)
+/** Fixes the mode of each path, and of nothing below it. Returns the files that others can still read. */
+export const mend = (paths: ReadonlyArray<string>): ReadonlyArray<string> => paths.flatMap(fixMode)
 
-function fixModes(path: string): ReadonlyArray<string> {
+function fixMode(path: string): ReadonlyArray<string> {
   // Skip a path that is gone or hidden. The error is reported later, when the node opens the path.
   const isDirectory = Result.getOrUndefined(Result.try(() => statSync(path).isDirectory()))
   if (isDirectory === undefined) return []
@@ -60,13 +42,7 @@ function fixModes(path: string): ReadonlyArray<string> {
   // `chmod` fails if another user owns the path, such as the root directory of a volume. Ignoring the failure
   // is safe: any file that other users can still read is returned to the caller.
   if (modeOf(path) !== mode) Result.try(() => chmodSync(path, mode))
-  if (!isDirectory) return isReadByOthers(path) ? [path] : []
-  // Skip a directory that cannot be listed, for the same reason.
-  const names = Result.getOrElse(
-    Result.try(() => readdirSync(path)),
-    () => []
-  )
-  return names.filter((name) => name !== lostAndFound).flatMap((name) => fixModes(join(path, name)))
+  return !isDirectory && isReadByOthers(path) ? [path] : []
 }
 
 const modeOf = (path: string): number => statSync(path).mode & 0o777

@@ -199,6 +199,7 @@ describe("a node, which records its process id in its data directory in case its
     Effect.gen(function* () {
       const directory = yield* temporaryDirectory
       mkdirSync(join(directory, "log"))
+      writeFileSync(join(directory, "LOCK"), "")
       const answer = Effect.suspend(() => {
         readFileSync(join(directory, "LOCK"))
         return answerOfOther(directory)

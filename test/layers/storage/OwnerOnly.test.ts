@@ -41,7 +41,7 @@ const fixModesAs = (uid: number, directory: string): unknown => {
     import { mend } from ${JSON.stringify(module)}
     process.setgroups([])
     process.setuid(${uid})
-    console.log(JSON.stringify(mend(process.argv[1], ["log", "state"])))`
+    console.log(JSON.stringify(mend(["/log", "/log/data.mdb", "/state"].map((name) => process.argv[1] + name))))`
   const options = ["--input-type=module", "--eval", program, directory]
   const { stderr, stdout } = spawnSync(process.execPath, options, { encoding: "utf8" })
   return stderr === "" ? JSON.parse(stdout) : stderr
