@@ -142,7 +142,10 @@ const open = Effect.fnUntraced(function* (groupId: GroupId) {
   const local = yield* RaftLogStore
   // Refuse a directory that has its own log, because a snapshot from the database would overwrite the state
   // in that directory.
-  if (local.format() !== movedFormat && (yield* attempt((yield* LocalStore).read)) !== undefined) {
+  if (
+    local.format() !== movedFormat &&
+    (yield* attempt((yield* LocalStore).read))?.admitted !== undefined
+  ) {
     const expected =
       "a directory without a log, but this directory already has its own log. Choose an empty directory, or open this directory with MovableNode"
     return yield* new SettingRefused({ setting: "directory", reason: "invalid", expected })

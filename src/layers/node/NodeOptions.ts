@@ -1,8 +1,9 @@
 /**
  * Checks the options that all embedded nodes have in common, before anything is opened.
  *
- * Proof: `test/layers/node/SettingRules.test.ts`.
+ * Proof: `test/layers/node/SettingRules.test.ts`, `test/layers/node/RunsAlone.test.ts`.
  */
+
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Option from "effect/Option"
@@ -12,6 +13,7 @@ import type { SettingRefused } from "../../domain/SettingRefused.ts"
 import * as NodeEvent from "../../domain/telemetry/NodeEvent.ts"
 import { KekProvider } from "../../services/encryption/KekProvider.ts"
 import type { NodeConfig, NodeSettingsInput } from "../../services/node/NodeConfig.ts"
+import { isAbsent } from "../decorators/OptionArguments.ts"
 import * as NodeGlobals from "../runtime/NodeGlobals.ts"
 import * as NodeConfigLive from "./NodeConfigLive.ts"
 import * as NodeParts from "./NodeParts.ts"
@@ -37,15 +39,21 @@ const memberNames = [
   "tls"
 ]
 
-/** Warns if a single node is given an option that only a `Member` obeys. */
-export const warnOfMemberOptions = (options: Options): Effect.Effect<void> => {
-  const ignored = memberNames.filter((name) => Reflect.get(options, name) !== undefined)
-  return ignored.length === 0
-    ? Effect.void
-    : Effect.logWarning(
-        `node ${options.nodeName} runs alone and opens no port, so it ignores ${ignored.join(", ")}; use a layer of Member`
-      )
+/** Refuses the options with which a program expects a cluster. Each process would found its own store. */
+const requireAlone = (options: object): Effect.Effect<void, SettingRefused> => {
+  const name = ["bootstrap", "join"].find((name) => !isAbsent(Reflect.get(options, name)))
+  const expected = "omitted, because this node runs alone. For a cluster, use a layer of Member"
+  return name === undefined ? Effect.void : Effect.fail(invalid(name, expected))
 }
+
+const checkAlone = Effect.fnUntraced(function* (options: Options) {
+  yield* requireAlone(options)
+  const ignored = memberNames.filter((name) => !isAbsent(Reflect.get(options, name)))
+  if (ignored.length === 0) return
+  yield* Effect.logWarning(
+    `node ${options.nodeName} runs alone and opens no port, so it ignores ${ignored.join(", ")}; use a layer of Member`
+  )
+})
 
 /** The names of all options, across all kinds of node. Any other name causes a warning. */
 const names = new Set([
@@ -114,3 +122,7 @@ export const check = Effect.fnUntraced(function* (options: Options) {
 /** Runs {@link check}, and then provides the node's settings. */
 export const layer = (options: Options): Layer.Layer<NodeConfig, SettingRefused> =>
   Layer.unwrap(Effect.map(check(options), () => NodeConfigLive.layerOf(options.settings)))
+
+/** Like {@link layer}, for a node that has no peers. */
+export const layerAlone = (options: Options): Layer.Layer<NodeConfig, SettingRefused> =>
+  Layer.unwrap(Effect.map(checkAlone(options), () => layer(options)))

@@ -96,6 +96,7 @@ describe("a log that moves from a node's data directory to a database", () => {
     Effect.gen(function* () {
       const database = new MemoryDatabase()
       const directory = yield* TemporaryDirectory.make("movable")
+      yield* Effect.provide(Effect.void, openMovable(database, directory))
       const user = yield* Layer.build(openShared(database))
       const refusal = yield* Effect.flip(Effect.provide(move, openMovable(database, directory)))
       assert.include(refusal.message, "already has a log named orders")
@@ -206,8 +207,9 @@ describe("a log that moves from a node's data directory to a database", () => {
   it.live("stays in its directory if the database already has a log of that name", () =>
     Effect.gen(function* () {
       const database = new MemoryDatabase()
-      yield* Effect.provide(put("a", "of another"), openShared(database))
       const directory = yield* TemporaryDirectory.make("movable")
+      yield* Effect.provide(Effect.void, openMovable(database, directory))
+      yield* Effect.provide(put("a", "of another"), openShared(database))
       yield* Effect.gen(function* () {
         yield* put("a", "1")
         const refused = yield* Effect.flip(move)

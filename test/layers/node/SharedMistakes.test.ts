@@ -4,7 +4,9 @@ import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Logger from "effect/Logger"
 import * as TemporaryDirectory from "../../../scripts/processes/TemporaryDirectory.ts"
+import type { GroupId, Incarnation } from "../../../src/domain/Ids.ts"
 import { EncryptionAdmin, KekProvider, KeyEncryptionKey, NodeName } from "../../../src/index.ts"
+import { LocalStore } from "../../../src/services/storage/LocalStore.ts"
 import {
   LogMove,
   MemoryDatabase,
@@ -15,6 +17,7 @@ import {
 } from "../../../src/shared.ts"
 import { copied } from "../../support/CopiedDirectory.ts"
 import { get, put } from "../../support/NodeCalls.ts"
+import { storesIn } from "../../support/SnapshotStores.ts"
 
 const keyOf = (byte: number) => new KeyEncryptionKey(Buffer.alloc(32, byte))
 const move = LogMove.use((service) => service.move)
@@ -100,13 +103,14 @@ it.live(
 )
 
 it.live(
-  "after a log moves to a database, a node refuses an older copy of its directory, and in an empty directory reports that the database has another log",
+  "after a log moves to a database, a node refuses an older copy of its directory, and reports a directory that has another log",
   () =>
     Effect.gen(function* () {
       const { movable, shared, state } = setUp()
       const folder = yield* TemporaryDirectory.make("moved")
       const hasReport = () => state.lines.some((line) => line.includes("has a different log"))
       yield* movable(`${folder}/node`)(put("a", "1"))
+      yield* movable(`${folder}/other`)(put("a", "other"))
       copied(`${folder}/node`, `${folder}/copy`)
       yield* movable(`${folder}/node`)(move)
       yield* shared()(put("a", "2"))
@@ -114,7 +118,54 @@ it.live(
         setting: "directory"
       })
       expect(hasReport()).toBe(false)
-      yield* movable(`${folder}/new`)(get("a"))
+      expect(yield* movable(`${folder}/other`)(get("a"))).toBe("other")
       expect(hasReport()).toBe(true)
     })
+)
+
+it.live("a MovableNode with an empty directory serves the database's log, at every start", () =>
+  Effect.gen(function* () {
+    const { movable, shared } = setUp()
+    const folder = yield* TemporaryDirectory.make("moved")
+    yield* movable(`${folder}/node`)(Effect.andThen(put("a", "0"), move))
+    for (const round of [0, 1]) {
+      const read = Effect.all([get("a"), LogMove.useSync(({ isDone }) => isDone())])
+      const seen = yield* movable(`${folder}/new`)(Effect.tap(read, put("a", `${round + 1}`)))
+      expect(seen).toEqual([`${round}`, true])
+    }
+    expect(yield* shared()(get("a"))).toBe("2")
+  })
+)
+
+it.live("a MovableNode founds no log over the cache of a log that the database lacks", () =>
+  Effect.gen(function* () {
+    const [one, other] = [setUp(), setUp()]
+    const directory = yield* TemporaryDirectory.make("cache")
+    yield* one.shared({ directory })(put("a", "1"))
+    const failure = yield* Effect.flip(other.movable(directory)(get("a")))
+    expect(failure._tag).toBe("SharedLogRolledBack")
+    expect(yield* one.shared({ directory })(get("a"))).toBe("1")
+  })
+)
+
+it.live("a MovableNode whose first start was cut short founds no log beside the database's", () =>
+  Effect.gen(function* () {
+    const { movable, shared } = setUp()
+    const directory = yield* TemporaryDirectory.make("unfounded")
+    const record = {
+      nodeName: NodeName.make("n1"),
+      incarnation: "01".repeat(16) as Incarnation,
+      groupId: 0 as GroupId,
+      admitted: undefined,
+      bootCount: 1,
+      epochs: new Map(),
+      peers: new Map()
+    }
+    yield* Effect.provide(
+      LocalStore.use(({ write }) => write(record)),
+      storesIn(directory)
+    )
+    yield* shared()(put("a", "1"))
+    expect(yield* movable(directory)(get("a"))).toBe("1")
+  })
 )

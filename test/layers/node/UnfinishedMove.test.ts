@@ -58,6 +58,7 @@ class World {
     const gated = Effect.map(SharedLog, (shared) =>
       SharedLog.of({
         ...shared,
+        patienceMillis: 0,
         records: Effect.suspend(() =>
           this.answers ? Effect.andThen(this.beforeRecords, shared.records) : Effect.fail(outage)
         ),
@@ -184,5 +185,24 @@ scenario(
       world.beforeRecords = Effect.asVoid(Effect.orDie(resume))
       expect((yield* audit).members[0]?.audit?.database?.snapshot).toBe("plaintext")
     }).pipe(world.open())
+  }
+)
+
+scenario(
+  "a node with an empty directory founds no log while the database does not answer, or has an unfinished move",
+  function* (world) {
+    const refusal = Effect.map(Effect.flip(world.open("new")(write)), ({ _tag }) => _tag)
+    yield* world.open()(
+      Effect.gen(function* () {
+        yield* write
+        const { resume } = yield* world.startMove
+        for (const answers of [false, false, true, true]) {
+          world.answers = answers
+          expect(yield* refusal).toBe(answers ? "SharedLogMoving" : "SharedLogUnavailable")
+        }
+        yield* resume
+      })
+    )
+    expect(yield* world.open("new")(LogMove.useSync(({ isDone }) => isDone()))).toBe(true)
   }
 )
