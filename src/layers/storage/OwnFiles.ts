@@ -78,10 +78,11 @@ const bytesMax = { LOCK: 0, PROBE: 8, SOCKET: 0 }
 export function obstacleIn(directory: string): string | undefined {
   // In this order, the files of a node that is just starting never count as an obstacle.
   const name = takenNameIn(directory)
-  const hasNode = environmentsIn(directory).some((path) =>
-    lmdbNames.some((name) => existsSync(join(path, name)))
-  )
-  return hasNode || existsSync(join(directory, restoreName)) ? undefined : name
+  const signs = [
+    ...["NODE-KEY", restoreName].map((sign) => join(directory, sign)),
+    ...environmentsIn(directory).flatMap((path) => lmdbNames.map((sign) => join(path, sign)))
+  ]
+  return signs.some(existsSync) ? undefined : name
 }
 
 function takenNameIn(directory: string): string | undefined {
