@@ -8,6 +8,7 @@ import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import { sharedLogNameMax } from "../../domain/Limits.ts"
 import { SettingRefused } from "../../domain/SettingRefused.ts"
+import { misspeltOf } from "../decorators/OptionArguments.ts"
 import { pollMillis } from "./Following.ts"
 import { defaultPatienceMillis } from "./Retry.ts"
 import { isName } from "./Rules.ts"
@@ -44,7 +45,7 @@ export const defaultTablePrefix = "sealog"
 const connectionsMax = 1_000
 
 /**
- * Validates the options. An unknown option only causes a warning, because a program may keep its own options
+ * Validates the options. Most unknown options only cause a warning, because a program may keep its own options
  * in the same object.
  */
 export const check = Effect.fnUntraced(function* ({
@@ -69,6 +70,9 @@ export const check = Effect.fnUntraced(function* ({
   if (!Number.isInteger(connections) || connections < 0 || connections > connectionsMax) {
     return yield* invalid("connections", `a whole number from 0 to ${connectionsMax}`)
   }
+  // The default prefix would begin a second store.
+  if (tablePrefix === defaultTablePrefix && misspeltOf(others, "tablePrefix") !== undefined)
+    return yield* invalid("tablePrefix", 'spelt "tablePrefix"')
   const unknownNames = Object.keys(others).join(", ")
   if (unknownNames !== "") {
     yield* Effect.logWarning(`the log ${log} ignores unknown options: ${unknownNames}`)

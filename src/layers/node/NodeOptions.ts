@@ -13,7 +13,7 @@ import type { SettingRefused } from "../../domain/SettingRefused.ts"
 import * as NodeEvent from "../../domain/telemetry/NodeEvent.ts"
 import { KekProvider } from "../../services/encryption/KekProvider.ts"
 import type { NodeConfig, NodeSettingsInput } from "../../services/node/NodeConfig.ts"
-import { isAbsent } from "../decorators/OptionArguments.ts"
+import { isAbsent, misspeltOf } from "../decorators/OptionArguments.ts"
 import * as NodeGlobals from "../runtime/NodeGlobals.ts"
 import * as NodeConfigLive from "./NodeConfigLive.ts"
 import * as NodeParts from "./NodeParts.ts"
@@ -76,7 +76,7 @@ export const checkName = ({ nodeName }: Options): Effect.Effect<void, SettingRef
     : Effect.fail(invalid("nodeName", "1 to 64 letters, digits, dots, hyphens or underscores"))
 
 /**
- * Checks the options. An unknown option causes only a warning, because a program may keep unrelated options
+ * Checks the options. Most unknown options cause only a warning, because a program may keep unrelated options
  * in the same object.
  */
 export const check = Effect.fnUntraced(function* (options: Options) {
@@ -112,6 +112,9 @@ export const check = Effect.fnUntraced(function* (options: Options) {
   if (!NodeEvent.routineLevels.includes(options.routineLogLevel ?? "Debug")) {
     return yield* invalid("routineLogLevel", '"Debug" or "Info"')
   }
+  // Without one of these, the node would found a store of its own, or protect less than it should.
+  const misspelt = misspeltOf(options, "bootstrap", "join", "logAccess", "sealing")
+  if (misspelt !== undefined) return yield* invalid(misspelt, `spelt "${misspelt}"`)
   const unknownNames = Object.keys(options).filter((name) => !names.has(name))
   if (unknownNames.length === 0) return
   yield* Effect.logWarning(

@@ -36,3 +36,9 @@ it.effect("by default, SharedLogSql retries for five minutes and uses four conne
     assert.containsSubset(settings, { patienceMillis: 300_000, connections: 4 })
   )
 )
+
+it.effect("SharedLogSql refuses a misspelt `tablePrefix`, which would begin a second store", () =>
+  Effect.map(Effect.flip(check({ log: "log", table_prefix: "app_" } as never)), ({ setting }) =>
+    assert.strictEqual(setting, "tablePrefix")
+  )
+)

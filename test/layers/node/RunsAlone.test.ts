@@ -47,6 +47,12 @@ describe.each(Object.keys(layers))("%s", (name) => {
           message: expect.stringContaining("Member")
         })
       }
+      for (const [name, setting] of [
+        ["boostrap", "bootstrap"],
+        ["Join", "join"],
+        ["sealling", "sealing"]
+      ])
+        expect(yield* Effect.flip(start(directory, { [name!]: "x" }))).toMatchObject({ setting })
       expect(readdirSync(directory)).toEqual([])
       yield* start(directory, { bootstrap: undefined, join: undefined })
     })
