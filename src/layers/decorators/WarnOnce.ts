@@ -1,6 +1,6 @@
 /**
  * Logs a warning once for each store, because a correct program may cause it at every call.
- * Proof: `test/layers/program/KvRanges.test.ts`.
+ * Proof: `test/layers/operations/SealogConfigProvider.test.ts`.
  */
 import * as Effect from "effect/Effect"
 import type { KvStore } from "../../services/requests/KvStore.ts"

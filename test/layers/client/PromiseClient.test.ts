@@ -413,14 +413,13 @@ it.live("the promise client logs to stderr, and never to stdout", () =>
     yield* Effect.promise(async () => {
       const options = { endpoints: [address], colour: "blue" }
       await using client = await connect(options)
-      await client.deleteRange({ prefix: "a/", until: undefined })
       const { leaseId, signal } = await client.leases.keep("1 second")
       await client.leases.revoke(leaseId)
       if (!signal.aborted) await once(signal, "abort")
     })
     expect(log!.mock.calls).toEqual([])
     expect(error!.mock.calls.map((words) => words.join(" "))).toEqual(
-      ["unknown options", "`until`", "lease was lost"].map((text) => expect.stringContaining(text))
+      ["unknown options", "lease was lost"].map((text) => expect.stringContaining(text))
     )
   })
 )

@@ -1,9 +1,10 @@
 /** `count` and `deleteRange` cover every page, and a mistake in the options deletes nothing. */
-import { expect, it } from "@effect/vitest"
+import { describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Logger from "effect/Logger"
+import { KeyValueStore } from "effect/persistence/KeyValueStore"
 import * as Schema from "effect/Schema"
-import { Kv, KvOperation, KvStore, KvValues } from "../../../src/index.ts"
+import { Kv, KvOperation, KvStore, KvValues, SealogKeyValueStore } from "../../../src/index.ts"
 import { LogLines } from "../../support/LogLines.ts"
 import { quietNode } from "../../support/QuietNode.ts"
 
@@ -63,45 +64,6 @@ it.effect(
     }).pipe(Effect.provide(quietNode()))
 )
 
-it.effect(
-  "Kv.deleteRange ignores an `until` that is undefined, but refuses an `until` that is an empty string",
-  () =>
-    Effect.gen(function* () {
-      yield* fill
-      const refusal = yield* Effect.flip(Kv.deleteRange({ prefix: "a/", until: "" }))
-      expect(refusal._tag).toBe("KeysNotNamed")
-      const { deletedCount } = yield* Kv.deleteRange({ prefix: "a/", until: undefined })
-      expect(deletedCount).toBe(100)
-    }).pipe(Effect.provide(quietNode()))
-)
-
-it.effect.each([
-  [{ from: "90" }, 100, ["from"]],
-  [{ from: "a", until: "secret" }, 100, ["from", "until"]],
-  [{ from: "a/90" }, 10, []],
-  [{ from: "a/", until: "a/z" }, 100, []],
-  [{ from: "secret" }, 0, []],
-  [{ all: true }, 100, []],
-  [{ from: "", all: true }, 100, ["from"]],
-  [{ prefix: "", all: true }, 101, ["prefix"]],
-  [{ until: undefined }, 100, ["until"]],
-  [{ prefix: undefined, until: "c" }, 101, ["prefix"]]
-] as const)(
-  "Kv.deleteRange warns once, and only if a bound is unset or lies outside the prefix, and so excludes no key from the deletion: %j",
-  ([bounds, deletedCount, names]) =>
-    Effect.gen(function* () {
-      yield* fill
-      const { all, logger } = new LogLines()
-      const call = Kv.deleteRange({ prefix: "a/", ...bounds })
-      expect(yield* Effect.provide(call, Logger.layer([logger]))).toMatchObject({ deletedCount })
-      yield* Effect.provide(call, Logger.layer([logger]))
-      expect(all).toMatchObject(
-        names.map((name) => ({ level: "Warn", message: expect.stringContaining(`\`${name}\``) }))
-      )
-      expect(JSON.stringify(all)).not.toMatch(/a\/|90|secret/)
-    }).pipe(Effect.provide(quietNode()))
-)
-
 const filledView = Effect.andThen(fill, KvValues.make({ prefix: "a/", value: Schema.Int }))
 
 it.effect(
@@ -148,62 +110,98 @@ it.effect(
     }).pipe(Effect.provide(quietNode()))
 )
 
-const warningsOf = Effect.fnUntraced(function* <E, R>(call: Effect.Effect<unknown, E, R>) {
-  const lines = new LogLines()
-  yield* Effect.provide(call, Logger.layer([lines.logger]))
-  return lines.warnings.map(({ message }) => message)
-})
 const viewOf = (prefix: string) => KvValues.make({ prefix, value: Schema.Int })
 
-it.effect.each([
-  ["prefix", 100],
-  ["from", 100],
-  ["until", 0]
-] as const)(
-  "KvValues.deleteRange warns every time that `%s` repeats the view's prefix, and obeys the bound",
-  ([name, remainingCount]) =>
+const ways = {
+  Kv: (bounds: KvValues.DeleteRangeOptions) => Kv.deleteRange(bounds),
+  "a view": (bounds: KvValues.DeleteRangeOptions) =>
+    Effect.flatMap(viewOf(""), (view) => KvValues.deleteRange(view, bounds))
+}
+
+describe.each(Object.entries(ways))("deleteRange of %s", (_, deleteRange) => {
+  it.effect.each([
+    [{ until: undefined }, "`until` is undefined"],
+    [{ until: undefined, all: true }, "`until` is undefined"],
+    [{ from: undefined }, "`from` is undefined"],
+    [{ prefix: undefined, until: "c" }, "`prefix` is undefined"],
+    [{ prefix: undefined, all: true }, "`prefix` is undefined"],
+    [{ until: "" }, "`until` is undefined or empty"],
+    [{ until: "", all: true }, "`until`"],
+    [{ from: "90" }, "`from` does not begin with `prefix`"],
+    [{ from: "secret" }, "`from` does not begin with `prefix`"],
+    [{ until: "90" }, "`until` does not begin with `prefix`"],
+    [{ until: "a00" }, "`until` does not begin with `prefix`"],
+    [{ until: "secret", all: true }, "`until` does not begin with `prefix`"]
+  ] as const)("refuses a doubtful bound, and quotes no key: %o", ([bounds, problem]) =>
     Effect.gen(function* () {
-      const view = yield* filledView
-      const call = KvValues.deleteRange(view, { [name]: "a/secret" })
-      const warnings = yield* warningsOf(Effect.andThen(call, call))
-      expect(warnings).toEqual(Array(2).fill(expect.stringContaining(`\`${name}\``)))
-      expect(warnings.join()).not.toMatch(/a\/|secret/)
-      expect(yield* KvValues.count(view)).toBe(remainingCount)
+      yield* fill
+      const refusal = yield* Effect.flip(deleteRange({ prefix: "a/", ...bounds }))
+      expect(refusal._tag).toBe("KeysNotNamed")
+      expect(refusal.message).toContain(problem)
+      expect(refusal.message + JSON.stringify(refusal)).not.toMatch(/a\/|90|secret/)
+      expect(yield* Kv.count()).toBe(101)
     }).pipe(Effect.provide(quietNode()))
+  )
+
+  it.effect.each([
+    [{ from: "a/90" }, 10],
+    [{ from: "a/", until: "a/z" }, 100],
+    [{ from: "a/90", until: "a0" }, 10],
+    [{ all: true }, 100]
+  ] as const)("accepts a bound within the prefix, or at its end: %j", ([bounds, deletedCount]) =>
+    Effect.gen(function* () {
+      yield* fill
+      expect(yield* deleteRange({ prefix: "a/", ...bounds })).toMatchObject({ deletedCount })
+    }).pipe(Effect.provide(quietNode()))
+  )
+})
+
+it.effect("Kv.deleteRange accepts an empty prefix with `all`", () =>
+  Effect.gen(function* () {
+    yield* fill
+    expect(yield* Kv.deleteRange({ prefix: "", all: true })).toMatchObject({ deletedCount: 101 })
+  }).pipe(Effect.provide(quietNode()))
 )
 
-it.effect.each([
-  ["from", "0"],
-  ["until", "secret"]
-] as const)(
-  "KvValues.deleteRange warns every time that `%s` lies outside `prefix`",
-  ([name, bound]) =>
-    Effect.gen(function* () {
-      const view = yield* filledView
-      const prune = (prefix: string, bound: string) =>
-        warningsOf(KvValues.deleteRange(view, { prefix, [name]: bound }))
-      for (const prefix of ["1", "2"])
-        expect(yield* prune(prefix, bound)).toEqual([expect.stringContaining(`\`${name}\``)])
-      expect(yield* prune("3", "35")).toEqual([])
-    }).pipe(Effect.provide(quietNode()))
-)
-
-it.effect.each(["page", "count"] as const)(
-  "KvValues.%s warns once of a repeated prefix that ends in a separator, for at most 64 prefixes",
+it.effect.each(["prefix", "from", "until"] as const)(
+  "KvValues.deleteRange refuses a `%s` that repeats the view's prefix, and a read does not warn of it",
   (name) =>
     Effect.gen(function* () {
-      const countWarnings = Effect.fnUntraced(function* (prefix: string, from = `${prefix}1`) {
-        const view = yield* viewOf(prefix)
-        const calls = {
-          page: KvValues.page(view, { from, limit: 1 }),
-          count: KvValues.count(view, { from })
-        }
-        return (yield* warningsOf<unknown, never>(calls[name])).length
-      })
-      expect(yield* countWarnings("a/", "1")).toBe(0)
-      for (const prefix of ["a/", "a:", "a_", "é-"]) expect(yield* countWarnings(prefix)).toBe(1)
-      for (const prefix of ["a/", "", "2", "café"]) expect(yield* countWarnings(prefix)).toBe(0)
-      const counts = yield* Effect.forEach(keys, (key) => countWarnings(`${key}/`))
-      expect(counts.filter(Boolean)).toHaveLength(60)
+      const view = yield* viewOf("a/")
+      yield* view.put("1", 1)
+      const bounds = { [name]: "a/secret" }
+      const { message } = yield* Effect.flip(KvValues.deleteRange(view, bounds))
+      expect(message).toContain(`\`${name}\` repeats the view's prefix`)
+      expect(message).not.toMatch(/a\/|secret/)
+      const { all, logger } = new LogLines()
+      const reads = [KvValues.count(view, bounds), KvValues.page(view, { ...bounds, limit: 1 })]
+      yield* Effect.provide(Effect.all(reads), Logger.layer([logger]))
+      expect([all, yield* KvValues.count(view)]).toEqual([[], 1])
     }).pipe(Effect.provide(quietNode()))
+)
+
+it.effect("a bound may begin like a view's prefix that ends in a letter or a digit", () =>
+  Effect.gen(function* () {
+    const view = yield* viewOf("2")
+    for (const year of ["2025", "2026"]) yield* view.put(year, 0)
+    expect(yield* KvValues.deleteRange(view, { until: "2026" })).toMatchObject({ deletedCount: 1 })
+  }).pipe(Effect.provide(quietNode()))
+)
+
+it.effect("an undefined prefix of a view or of a KeyValueStore deletes nothing", () =>
+  Effect.gen(function* () {
+    yield* fill
+    const prefix = undefined as never
+    const clear = (
+      layerPrefix: string,
+      use: (store: KeyValueStore) => Effect.Effect<void, Error>
+    ) => Effect.provide(KeyValueStore.use(use), SealogKeyValueStore.layer({ prefix: layerPrefix }))
+    const calls: ReadonlyArray<Effect.Effect<unknown, unknown, KvStore>> = [
+      Effect.flatMap(viewOf(prefix), (view) => KvValues.deleteRange(view, { all: true })),
+      clear(prefix, (store) => store.clear),
+      clear("a/", (store) => store.clearPrefix(prefix))
+    ]
+    for (const call of calls) expect((yield* Effect.exit(call))._tag).toBe("Failure")
+    expect(yield* Kv.count()).toBe(101)
+  }).pipe(Effect.provide(quietNode()))
 )
