@@ -2,9 +2,9 @@
  * Effect's `KeyValueStore` on Sealog. Entries are replicated and durable, and are sealed once encryption is
  * enabled. Effect's `toSchemaStore`, `Persistence` and `PersistedCache` work on this store unchanged.
  *
- * Entries are stored under a prefix in `KvStore`, with keys and strings in UTF-8. Entries outside the prefix
- * are never changed or counted. A string always reads back unchanged. `modify` is a compare-and-swap, so it
- * never loses a concurrent write.
+ * Entries are stored under a prefix in `KvStore`, with keys and strings in UTF-8. Entries outside the prefix,
+ * and the keys of locks, are never changed or counted. A string always reads back unchanged. `modify` is a
+ * compare-and-swap, so it never loses a concurrent write.
  *
  * Methods fail with a `KeyValueStoreError`, which does not include the key. The error's `cause` is the
  * `KvStore` failure. Pass it to `Failure.isOpen` to learn whether the write may have been applied.
@@ -13,14 +13,19 @@
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
+import * as Option from "effect/Option"
 import * as KeyValueStore from "effect/persistence/KeyValueStore"
 import * as Result from "effect/Result"
+import * as Stream from "effect/Stream"
 import * as Limits from "../../domain/Limits.ts"
 import { KvStore } from "../../services/requests/KvStore.ts"
 import * as OptionArguments from "../decorators/OptionArguments.ts"
+import * as WithoutWaiters from "../decorators/WithoutWaiters.ts"
 import * as CacheExpiry from "./CacheExpiry.ts"
 import * as KeyText from "./KeyText.ts"
 import * as KvModify from "./KvModify.ts"
+import * as KvPages from "./KvPages.ts"
+import * as KvRanges from "./KvRanges.ts"
 import * as Text from "./Text.ts"
 
 /** Says where the entries are stored, and whether expired entries are removed. */
@@ -77,7 +82,13 @@ function makeStore(store: Store, prefix: string): KeyValueStore.KeyValueStore {
   const keyOf = (key: string) => Effect.suspend(() => Effect.fromResult(keys.encode(key)))
   const getEntry = (key: string) => Effect.flatMap(keyOf(key), (bytes) => store.get(bytes))
   const removeAll = (keyPrefix: Bytes) =>
-    forEachPage(store, keyPrefix, (page) => removeKeys(store, page))
+    Effect.asVoid(KvRanges.remove(store, { _tag: "Prefix", prefix: keyPrefix }))
+  const span = { _tag: "Prefix", prefix: keys.prefix } as const
+  const listKeys = (limit: number) =>
+    KvPages.of(WithoutWaiters.of(store), span, { limit, keysOnly: true }).pipe(
+      Stream.map(({ entries }) => entries.map(({ key }) => key)),
+      Stream.flattenIterable
+    )
 
   return KeyValueStore.make({
     get: (key) =>
@@ -120,14 +131,9 @@ function makeStore(store: Store, prefix: string): KeyValueStore.KeyValueStore {
     clear: withStoreError("clear")(removeAll(keys.prefix)),
     clearPrefix: (keyPrefix) =>
       keyOf(keyPrefix).pipe(Effect.flatMap(removeAll), withStoreError("clearPrefix")),
-    size: withStoreError("size")(Effect.map(listKeys(store, keys.prefix), ({ length }) => length)),
-    isEmpty: store
-      .range({ span: { _tag: "Prefix", prefix: keys.prefix }, limit: 1, keysOnly: true })
-      .pipe(
-        Effect.map(({ entries }) => entries.length === 0),
-        withStoreError("isEmpty")
-      ),
-    keys: listKeys(store, keys.prefix).pipe(
+    size: withStoreError("size")(Stream.runCount(listKeys(Limits.rangeEntriesMax))),
+    isEmpty: withStoreError("isEmpty")(Effect.map(Stream.runHead(listKeys(1)), Option.isNone)),
+    keys: Stream.runCollect(listKeys(Limits.rangeEntriesMax)).pipe(
       Effect.flatMap((all) => Effect.fromResult(Result.all(all.map(keys.decode)))),
       withStoreError("keys")
     )
@@ -150,39 +156,3 @@ const modify = <A extends string | Bytes, E>(
       return { bytes: yield* encodeValue(result), result }
     })
   )
-
-/** Visits the keys with this prefix, page by page. Keys written during the scan might be missed. */
-const forEachPage = Effect.fnUntraced(function* <E>(
-  store: Store,
-  prefix: Bytes,
-  visit: (keys: ReadonlyArray<Bytes>) => Effect.Effect<void, E>
-) {
-  let continuation: Bytes | undefined
-  do {
-    const span = { _tag: "Prefix", prefix } as const
-    const limit = Limits.rangeEntriesMax
-    const page = yield* store.range({ span, limit, continuation, keysOnly: true })
-    yield* visit(page.entries.map(({ key }) => key))
-    continuation = page.continuation
-  } while (continuation !== undefined)
-})
-
-const listKeys = (store: Store, prefix: Bytes) =>
-  Effect.suspend(() => {
-    const pages: Array<ReadonlyArray<Bytes>> = []
-    const keep = (page: ReadonlyArray<Bytes>) => Effect.sync(() => void pages.push(page))
-    return Effect.map(forEachPage(store, prefix, keep), () => pages.flat())
-  })
-
-/** Deletes the keys in batches of the maximum transaction size. */
-const removeKeys = (store: Store, keys: ReadonlyArray<Bytes>) => {
-  const size = Limits.transactionOperationsMax
-  const starts = Array.from({ length: Math.ceil(keys.length / size) }, (_, at) => at * size)
-  const removeBatch = (start: number) => {
-    const onSuccess = keys
-      .slice(start, start + size)
-      .map((key) => ({ _tag: "Delete", key }) as const)
-    return store.txn({ compares: [], onSuccess, onFailure: [] })
-  }
-  return Effect.forEach(starts, removeBatch, { discard: true })
-}

@@ -1,23 +1,18 @@
 /**
  * Finds the waiters of locks among the keys of a typed view, so that a lock can be named after a record.
  *
- * Every record is JSON, so a key whose value is JSON is never taken for a waiter. Neither is a key that is
- * known to have no lease. Proof: `test/layers/locks/LocksAndRecords.test.ts`.
+ * A waiter of 1.13.0 has no mark, so a view also judges by the value and the lease. Every record is JSON, so
+ * an unmarked key whose value is JSON is never taken for a waiter. Neither is one that is known to have no
+ * lease. Proof: `test/layers/locks/LocksAndRecords.test.ts`.
  */
 import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"
 import { asBuffer } from "../../domain/bytes/ByteReader.ts"
 import type { KeyRefusal } from "../../domain/kv/Errors.ts"
-import * as Limits from "../../domain/Limits.ts"
 import * as WaiterKey from "../../domain/lease/WaiterKey.ts"
 import type { KeyedValue } from "../../domain/machine/ValueStore.ts"
-import type {
-  KvReadFailure,
-  KvStore,
-  RangeOptions,
-  RangePage
-} from "../../services/requests/KvStore.ts"
-import * as RangeOrder from "../decorators/RangeOrder.ts"
+import type { KvReadFailure, KvStore, RangeOptions } from "../../services/requests/KvStore.ts"
+import * as WithoutWaiters from "../decorators/WithoutWaiters.ts"
 import type * as KvFollowing from "./KvFollowing.ts"
 
 const isJson = (value: Uint8Array): boolean =>
@@ -25,45 +20,33 @@ const isJson = (value: Uint8Array): boolean =>
   Result.isSuccess(Result.try((): unknown => JSON.parse(asBuffer(value).toString())))
 
 export const isWaiter = ({ key, lease, value }: KeyedValue): boolean =>
-  lease !== null && WaiterKey.hasForm(key) && !isJson(value)
+  WaiterKey.isMarked(key) || (lease !== null && WaiterKey.hasForm(key) && !isJson(value))
 
-/**
- * Returns a `range` that leaves out the waiters. A page that has lost keys is read again with a higher limit,
- * so that it is full and still has one revision. The surplus at least doubles, which bounds the reads.
- */
-export const rangeOfRecords = (store: KvStore["Service"]): KvStore["Service"]["range"] =>
-  Effect.fnUntraced(function* (options) {
-    let query = { ...options, withExpiry: true }
-    while (true) {
-      const page = yield* RangeOrder.read(store, query)
-      const records = page.entries.filter((entry) => !isWaiter(entry))
-      const waiterCount = page.entries.length - records.length
-      const limit = Math.min(options.limit + 2 * waiterCount, Limits.rangeEntriesMax)
-      const isCutByLimit = page.continuation !== undefined && page.entries.length === query.limit
-      // Without its value, a leased record can look like a waiter.
-      if (query.keysOnly && waiterCount > 0) query = { ...query, keysOnly: false }
-      else if (records.length < options.limit && isCutByLimit && limit > query.limit)
-        query = { ...query, limit }
-      else return pageOf({ ...page, entries: records }, options)
-    }
-  })
-
-/** Drops the records and the fields that the caller did not ask for. */
-function pageOf(page: RangePage, { limit, withExpiry }: RangeOptions): RangePage {
-  const entries = page.entries.slice(0, limit)
-  const hasMore = page.entries.length > limit || page.continuation !== undefined
-  return {
-    ...page,
-    entries: withExpiry ? entries : entries.map(({ expiresAt: _, lease: __, ...entry }) => entry),
-    ...(hasMore && entries.length === limit && { continuation: entries.at(-1)!.key })
-  }
+/** Returns a `range` that leaves out the waiters, marked or not. */
+export function rangeOfRecords(store: KvStore["Service"]): KvStore["Service"]["range"] {
+  const read = (options: RangeOptions) => store.range({ ...options, withExpiry: true })
+  // Without its value, a leased record can look like an unmarked waiter.
+  const isDoubtful = (entry: KeyedValue) => isWaiter(entry) && !WaiterKey.isMarked(entry.key)
+  const range = (options: RangeOptions) =>
+    Effect.flatMap(read(options), (page) =>
+      options.keysOnly && page.entries.some(isDoubtful)
+        ? read({ ...options, keysOnly: false })
+        : Effect.succeed(page)
+    )
+  const records = WithoutWaiters.of({ range }, isWaiter)
+  return (options) =>
+    Effect.map(records.range(options), (page) =>
+      options.withExpiry
+        ? page
+        : { ...page, entries: page.entries.map(({ expiresAt: _, lease: __, ...entry }) => entry) }
+    )
 }
 
 type Filter = (event: KvFollowing.Event) => Effect.Effect<boolean, KvReadFailure | KeyRefusal>
 
 /** Returns a filter for one run of `KvFollowing`. It drops the puts and the deletes of waiters. */
 export function makeFilter(store: KvStore["Service"]): Filter {
-  /** The waiters that are in a line now. */
+  /** The unmarked waiters that are in a line now. */
   const waiters = new Set<string>()
   let isListed = false
 
@@ -84,6 +67,7 @@ export function makeFilter(store: KvStore["Service"]): Filter {
   return Effect.fnUntraced(function* (event) {
     isListed ||= event._tag === "Listed"
     if (event._tag === "Listed" || !WaiterKey.hasForm(event.key)) return true
+    if (WaiterKey.isMarked(event.key)) return false
     const id = asBuffer(event.key).toString("latin1")
     const wasWaiter = waiters.delete(id)
     if (event._tag === "Delete") return !wasWaiter

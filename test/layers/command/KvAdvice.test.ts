@@ -1,6 +1,8 @@
 /** The `kv` commands explain common mistakes with a prefix, without repeating a key. */
 import { expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
+import * as Layer from "effect/Layer"
+import { SealogClient, SealogLocks } from "../../../src/client.ts"
 import * as CommandInProcess from "../../support/CommandInProcess.ts"
 import { servedNode } from "../../support/ServedNode.ts"
 
@@ -51,4 +53,28 @@ it.live(
         expect(stderr).not.toMatch(/event|5/)
       }
     })
+)
+
+it.live("`kv delete` spares the key of a lock in a range, and `kv range` shows it", () =>
+  Effect.gen(function* () {
+    const { address } = yield* servedNode
+    const kv = (line: string) =>
+      Effect.map(
+        CommandInProcess.run(`kv ${line} --endpoint ${address}`.split(" ")),
+        ({ stdout }) => stdout.trim()
+      )
+    const steps = Effect.gen(function* () {
+      yield* kv("put job/state v")
+      expect(yield* kv("delete --dry-run --prefix job/")).toContain("would delete 1 key;")
+      expect(yield* kv("delete --prefix job/")).toContain("deleted 1 key,")
+      expect(yield* kv("range --prefix job/ --count")).toBe("1")
+      const key = yield* kv("range --prefix job/ --keys-only")
+      expect(yield* kv(`delete ${key}`)).toContain("deleted at revision")
+    })
+    const client = SealogClient.layer({ endpoints: [address] })
+    yield* Effect.provide(
+      SealogLocks.withLock(steps, "job"),
+      Layer.provide(SealogLocks.layer(), client)
+    )
+  })
 )

@@ -15,6 +15,7 @@ import type { Held } from "../../../src/services/locks/Locks.ts"
 import { start } from "../../support/Fibers.ts"
 import { inTime } from "../../support/FrontedCluster.ts"
 import { quietNode } from "../../support/QuietNode.ts"
+import * as WaiterKeys from "../../support/WaiterKeys.ts"
 
 type Work = Effect.Effect<unknown, unknown, KvStore>
 type Way = (work: Work) => Effect.Effect<unknown, unknown, Elections | KvStore | Locks>
@@ -75,7 +76,7 @@ const play = Effect.fnUntraced(
 
 const lost = expect.stringMatching(/^LockLost.*may have completed.*`lockTtl`/)
 const noLeader = Effect.fail(new NotLeader({ leader: undefined }))
-const detach = Effect.flatMap(Kv.page({ limit: 1 }), ({ entries }) => Kv.put(entries[0]!.key, ""))
+const detach = Effect.flatMap(WaiterKeys.under("job/"), ([key]) => Kv.put(key!, ""))
 
 describe.each(Object.entries(ways))("%s", (_, way) => {
   it.effect.each<[string, Story, unknown]>([
@@ -85,7 +86,7 @@ describe.each(Object.entries(ways))("%s", (_, way) => {
       { disturb: (read) => Effect.tap(read, Effect.sleep(4_000)) },
       "done"
     ],
-    ["fails if its key is gone", { work: Kv.deleteRange({ prefix: "job/" }) }, lost],
+    ["fails if its key is gone", { work: WaiterKeys.remove("job/") }, lost],
     ["fails if its key has left the lease", { work: detach }, lost],
     ["fails if the read fails", { disturb: () => noLeader }, lost],
     ["fails if the read hangs", { disturb: () => Effect.never }, lost]
@@ -144,7 +145,7 @@ it.effect("after a suspend, a waiter does not take over a lock that its program 
     const suspend = Effect.gen(function* () {
       yield* Effect.sleep("1 second")
       state.jumpMillis = 60_000
-      return yield* Kv.deleteRange({ prefix: "job/" })
+      return yield* WaiterKeys.remove("job/")
     })
     const holder = yield* start(Effect.flip(run(() => Effect.andThen(suspend, Effect.fail("own")))))
     const fencing = yield* inTime(run((held) => Effect.succeed(held.fencing)))

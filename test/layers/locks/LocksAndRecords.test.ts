@@ -5,6 +5,7 @@ import * as Fiber from "effect/Fiber"
 import * as Latch from "effect/Latch"
 import * as Layer from "effect/Layer"
 import * as Option from "effect/Option"
+import { KeyValueStore } from "effect/persistence/KeyValueStore"
 import * as Schema from "effect/Schema"
 import type * as Scope from "effect/Scope"
 import * as Stream from "effect/Stream"
@@ -16,6 +17,8 @@ import {
   KvSpan,
   KvStore,
   KvValues,
+  Locks,
+  SealogKeyValueStore,
   SealogLeases,
   SealogLocks,
   Watch
@@ -188,6 +191,90 @@ describe("a KvValues whose prefix also holds the keys of lock waiters", () => {
       }
     )
   }
+})
+
+describe("a range that holds the keys of locks and of an election", () => {
+  const prefix = "cart/"
+  /** The waiters sort before, between and after the keys `cart/b` and `cart/d`. */
+  const names = ["cart/a", "cart/a/1", "cart/a/2", "cart/c", "cart/e"]
+  const amongWaiters = <A, E, R>(work: Effect.Effect<A, E, R>) =>
+    Effect.gen(function* () {
+      for (const key of ["cart/b", "cart/d"]) yield* Kv.put(key, "1")
+      const locks = yield* Locks
+      for (const name of names) yield* locks.take(name)
+      const checked = Effect.gen(function* () {
+        yield* work
+        for (const name of [...names, "cart/leader"]) expect(yield* isFree(name)).toBe(false)
+      })
+      // The candidate's value is JSON, as a record's is.
+      yield* Elections.use(({ campaign }) => campaign("cart/leader", "7", () => checked))
+    }).pipe(Effect.scoped, asProcess)
+
+  onNode("is listed, counted and deleted by Kv without those keys", function* () {
+    yield* Effect.gen(function* () {
+      expect(yield* Kv.count({ prefix })).toBe(2)
+      expect(yield* Stream.runCollect(Kv.entries(prefix))).toEqual([
+        ["cart/b", "1"],
+        ["cart/d", "1"]
+      ])
+      for (const reverse of [false, true]) {
+        const first = yield* Kv.page({ prefix, limit: 1, reverse })
+        const second = yield* Kv.page({ prefix, limit: 1, reverse, after: first.next })
+        const keys = [first, second].map(({ entries }) => entries.map(({ key }) => key))
+        expect(reverse ? keys.reverse() : keys).toEqual([["cart/b"], ["cart/d"]])
+      }
+      expect(yield* Kv.deleteRange({ prefix })).toMatchObject({ deletedCount: 2 })
+      expect(yield* Kv.page({ prefix, limit: 1 })).not.toHaveProperty("next")
+    }).pipe(amongWaiters)
+  })
+
+  onNode("is listed, counted and deleted by a view without those keys", function* () {
+    const view = yield* KvValues.make({ prefix, value: Schema.Int })
+    yield* Effect.gen(function* () {
+      expect(yield* Stream.runCollect(view.list)).toHaveLength(2)
+      const existing = Stream.takeWhile(view.changes(), ({ _tag }) => _tag !== "Listed")
+      expect(yield* Stream.runCollect(existing)).toHaveLength(2)
+      expect(yield* KvValues.count(view)).toBe(2)
+      expect(yield* KvValues.deleteRange(view, { all: true })).toMatchObject({ deletedCount: 2 })
+    }).pipe(amongWaiters)
+  })
+
+  onNode("is listed, counted and cleared by a KeyValueStore without those keys", function* () {
+    yield* Effect.gen(function* () {
+      const { clear, isEmpty, keys, size } = yield* KeyValueStore
+      expect(yield* Effect.all([keys, size, isEmpty])).toEqual([["b", "d"], 2, false])
+      yield* clear
+      expect(yield* Effect.all([keys, size, isEmpty])).toEqual([[], 0, true])
+    }).pipe(amongWaiters, Effect.provide(SealogKeyValueStore.layer({ prefix })))
+  })
+
+  onNode("is counted and deleted in full, even if a page holds only waiters", function* () {
+    yield* Effect.gen(function* () {
+      expect(yield* Kv.count({ prefix })).toBe(2)
+      expect(yield* Kv.deleteRange({ prefix })).toMatchObject({ deletedCount: 2 })
+    }).pipe(
+      Effect.updateService(KvStore, (store) =>
+        KvStore.of({ ...store, range: (options) => store.range({ ...options, limit: 1 }) })
+      ),
+      amongWaiters
+    )
+  })
+
+  onNode("shows those keys to KvStore.range, in the form that 1.13.0 expects", function* () {
+    const store = yield* KvStore
+    yield* Effect.gen(function* () {
+      const { entries } = yield* store.range({ span: KvSpan.prefix("cart/c"), limit: 1 })
+      expect(Buffer.from(entries[0]!.key).toString()).toMatch(/^cart\/c\/[0-9a-f]{32}$/)
+    }).pipe(amongWaiters)
+  })
+})
+
+onNode("Kv lists, counts and deletes a program's key that is named after its lease", function* () {
+  const lease = yield* newLease
+  yield* Kv.put(`worker/${lease}`, "", { lease })
+  expect(yield* Stream.runCollect(Kv.entries("worker/"))).toHaveLength(1)
+  expect(yield* Kv.count()).toBe(1)
+  expect(yield* Kv.deleteRange({ all: true })).toMatchObject({ deletedCount: 1 })
 })
 
 onNode("an empty lock name or election name is refused with KeyEmpty", function* () {

@@ -42,6 +42,7 @@ import { places } from "../../support/ProcessCluster.ts"
 import { temporaryDirectory } from "../../support/ProcessSealog.ts"
 import { servedNode, serving } from "../../support/ServedNode.ts"
 import * as Sockets from "../../support/Sockets.ts"
+import * as WaiterKeys from "../../support/WaiterKeys.ts"
 
 const hour = 3_600_000
 const settings = { proposalTimeoutMillis: hour, readTimeoutMillis: hour }
@@ -189,7 +190,7 @@ describe.for(Object.keys(ways))("closing %s", (name) => {
       const calls = { ...waits, purge: Stream.runForEach(opened.purge, () => hasBegun.open) }
       const waiting = yield* startAll(calls, opened)
       yield* hasBegun.await
-      yield* inLayer(Effect.repeat(Kv.count({}), { until: (count) => count === 5 }))
+      yield* inLayer(Effect.repeat(WaiterKeys.under(""), { until: ({ length }) => length === 5 }))
       yield* inLayer(Kv.put("last", "write"))
       expect(
         waiting.flatMap(({ fiber, name }) => (fiber.pollUnsafe() ? [name, fiber.pollUnsafe()] : []))
@@ -266,7 +267,7 @@ it.live("closing a client fails a waiter whose Locks layer stays open", () =>
     const others = yield* Effect.provideContext(Layer.build(Layer.fresh(helpers)), context)
     const calls = { lock: waits.lock!, queue: waits.queue! }
     const waiting = yield* startAll(calls, { context: Context.merge(context, others) })
-    const isInLine = Effect.repeat(Kv.count({}), { until: (count) => count === 3 })
+    const isInLine = Effect.repeat(WaiterKeys.under(""), { until: ({ length }) => length === 3 })
     yield* Effect.provideContext(isInLine, context)
     yield* close
     expect(yield* endsOf(waiting)).toEqual(allFailed(calls))
