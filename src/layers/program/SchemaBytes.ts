@@ -56,39 +56,53 @@ export function make<A>(schema: StorableSchema<A>, format: string): SchemaBytes<
   const json = Schema.fromJsonString(Schema.toCodecJson(schema))
   const encodeText = Schema.encodeResult(json)
   const decodeText = Schema.decodeUnknownResult(json)
-  const isValid = (value: unknown) => Schema.is(schema)(value)
 
   const roundTrip = (value: A) =>
     Result.flatMap(encodeText(value), (text) =>
-      Result.map(decodeText(text), (stored) => ({ bytes: Buffer.from(text), stored }))
+      Result.map(decodeText(text), (result) => ({ bytes: Buffer.from(text), result }))
     )
   const encode = (value: A) => Result.map(encodeText(value), (text) => Buffer.from(text))
-  const decode = (bytes: Uint8Array, key?: string) =>
-    Text.decode(bytes, format).pipe(
-      Result.flatMap(decodeText),
-      Result.mapError((error) => {
-        const path = error instanceof Malformed ? "$" : pathOf(error.issue)
-        const location = key === undefined ? { path } : { key, path }
-        return new Malformed({ format, reason: "unknownTag", offset: 0, ...location })
-      })
-    )
+  const decode = (bytes: Uint8Array, key?: string) => decodeWith(bytes, { format, key }, decodeText)
   return {
     encode: (value) => Result.getOrThrowWith(encode(value), (error) => error),
     encodeChecked: (value) => Result.map(roundTrip(value), ({ bytes }) => bytes),
-    encodeInput: (input) => {
-      const result = roundTrip(input)
-      const work = Result.match(result, {
-        onSuccess: ({ stored }) => PendingWork.find({ input, stored }, isValid),
-        // The schema may expect an `Exit`, and reject only its content.
-        onFailure: () => (Exit.isExit(input) ? undefined : PendingWork.describe(input))
-      })
-      return work === undefined
-        ? Result.map(result, ({ bytes }) => bytes)
-        : Result.fail(Text.schemaErrorOf(`a value must not be or contain ${work}`))
-    },
+    encodeInput: (input) =>
+      Result.map(refusingWork(schema, input, roundTrip(input)), ({ bytes }) => bytes),
     decode,
     decodeOrThrow: (bytes) => Result.getOrThrowWith(decode(bytes), (error) => error)
   }
+}
+
+/** Decodes UTF-8 text with `decodeText`, and keeps the text out of the error. */
+export const decodeWith = <A>(
+  bytes: Uint8Array,
+  { format, key }: { readonly format: string; readonly key: string | undefined },
+  decodeText: (text: string) => Result.Result<A, Schema.SchemaError>
+): Result.Result<A, Malformed> =>
+  Text.decode(bytes, format).pipe(
+    Result.flatMap(decodeText),
+    Result.mapError((error) => {
+      const path = error instanceof Malformed ? "$" : pathOf(error.issue)
+      const location = key === undefined ? { path } : { key, path }
+      return new Malformed({ format, reason: "unknownTag", offset: 0, ...location })
+    })
+  )
+
+/** Fails if `input` holds a promise, a generator or an Effect that is lost on the way to `result`. */
+export function refusingWork<A, Encoded extends { readonly result: A }>(
+  schema: StorableSchema<A>,
+  input: A,
+  encoded: Result.Result<Encoded, Schema.SchemaError>
+): Result.Result<Encoded, Schema.SchemaError> {
+  const work = Result.match(encoded, {
+    onSuccess: ({ result }) =>
+      PendingWork.find({ input, stored: result }, (value) => Schema.is(schema)(value)),
+    // The schema may expect an `Exit`, and reject only its content.
+    onFailure: () => (Exit.isExit(input) ? undefined : PendingWork.describe(input))
+  })
+  return work === undefined
+    ? encoded
+    : Result.fail(Text.schemaErrorOf(`a value must not be or contain ${work}`))
 }
 
 /**

@@ -114,7 +114,7 @@ it.effect("the advice of KvCompare.unchanged compiles and holds", () =>
 )
 
 it.effect(
-  "an old record's error points to the manual, and a union keeps a new field only if its form is first",
+  "an old record's error points to the manual, and a union keeps a new field in either order",
   () =>
     Effect.gen(function* () {
       const V1 = Schema.Struct({ name: Schema.String })
@@ -127,8 +127,9 @@ it.effect(
         [V2, V1]
       ]) {
         const view = yield* KvValues.make({ prefix: "", value: Schema.Union(members) })
+        yield* view.put("ada", { name: "Ada" })
         yield* view.modify("ada", (user) => ({ ...user, role: "admin" }))
-        expect((yield* Kv.getText("ada"))?.includes("admin")).toBe(members[0] === V2)
+        expect((yield* Kv.getText("ada"))?.includes("admin")).toBe(true)
       }
     }).pipe(Effect.provide(quietNode()))
 )

@@ -1,0 +1,115 @@
+/**
+ * Finds the fields of stored JSON that a schema knows.
+ *
+ * A `Shape` is the encoded side of a schema's JSON codec, so it has the names that the stored fields have.
+ * Proof: `test/layers/program/UnknownFields.test.ts`.
+ */
+import { memoize } from "effect/Function"
+import * as Schema from "effect/Schema"
+import * as SchemaAST from "effect/SchemaAST"
+
+export type Shape = SchemaAST.AST
+/** An object or an array. */
+export type Fields = Record<string, unknown>
+
+export const hasFields = (value: unknown): value is Fields =>
+  typeof value === "object" && value !== null
+
+const membersOf = (shape: Shape): ReadonlyArray<Shape> => {
+  if (shape._tag === "Suspend") return membersOf(shape.thunk())
+  return shape._tag === "Union" ? shape.types.flatMap(membersOf) : [shape]
+}
+
+const guardOf = memoize((shape: Shape) => Schema.is(Schema.make<Schema.Top>(shape)))
+
+/** `Schema.Json` is a declaration. */
+const containerTags: ReadonlyArray<Shape["_tag"]> = ["Objects", "Arrays", "Declaration", "Any"]
+const containersOf = memoize((shape: Shape) =>
+  membersOf(shape).filter(({ _tag }) => containerTags.includes(_tag))
+)
+
+/** Returns the members of a union that accept the JSON, which the shape as a whole must accept. */
+export function membersFor(shape: Shape, json: Fields): ReadonlyArray<Shape> {
+  const members = containersOf(shape)
+  return members.length > 1 ? members.filter((member) => guardOf(member)(json)) : members
+}
+
+const declaredIn = memoize(
+  (shape: Shape): ReadonlyMap<PropertyKey, Shape> =>
+    new Map(
+      shape._tag === "Objects" ? shape.propertySignatures.map(({ name, type }) => [name, type]) : []
+    )
+)
+
+/** Returns the first member that declares every field that another member does, or else the first member. */
+export function memberFor(shape: Shape, json: Fields): Shape {
+  const members = membersFor(shape, json)
+  if (members.length <= 1) return members[0] ?? SchemaAST.any
+  const names = Object.keys(json).filter((name) => members.some((m) => declaredIn(m).has(name)))
+  return (
+    members.find((member) => names.every((name) => declaredIn(member).has(name))) ?? members[0]!
+  )
+}
+
+/** Returns the shape of a field or an element of `json`, or `undefined` if the member does not know it. */
+export function fieldOf(member: Shape, json: Fields, name: string): Shape | undefined {
+  if (member._tag === "Arrays") {
+    const { elements, rest } = member
+    const inTail = Number(name) - (json.length as number) + rest.length
+    return elements[Number(name)] ?? rest[Math.max(0, inTail)]
+  }
+  // An empty struct passes its input through, as `Schema.Any` does.
+  if (member._tag !== "Objects" || declaredIn(member).size + member.indexSignatures.length === 0)
+    return SchemaAST.any
+  return (
+    declaredIn(member).get(name) ??
+    member.indexSignatures.find(({ parameter }) => guardOf(parameter)(name))?.type
+  )
+}
+
+/** Returns the JSON without its unknown fields. If there are none, it returns the same object. */
+export function knownPartOf(shape: Shape, json: unknown): unknown {
+  if (!hasFields(json) || shape._tag === "Any") return json
+  const member = memberFor(shape, json)
+  const known: Array<readonly [string, unknown]> = []
+  let isSame = true
+  for (const name of Object.keys(json)) {
+    const field = fieldOf(member, json, name)
+    const part = field && knownPartOf(field, json[name])
+    if (field !== undefined) known.push([name, part])
+    isSame &&= part === json[name]
+  }
+  if (isSame) return json
+  return Array.isArray(json) ? known.map(([, part]) => part) : Object.fromEntries(known)
+}
+
+/** Whether the decoded value has every field of the JSON. This is the quick proof that none is unknown. */
+export function isDecodedWhole(json: unknown, value: unknown): boolean {
+  if (!hasFields(json) || json === value) return true
+  if (!hasFields(value)) return false
+  if (Array.isArray(json)) return json.every((item, at) => isDecodedWhole(item, value[at]))
+  for (const name in json) {
+    if (!Object.hasOwn(value, name) || !isDecodedWhole(json[name], value[name])) return false
+  }
+  return true
+}
+
+/** Whether two structs of one union may accept the same JSON. A recursive schema is not searched. */
+export const mayOverlap: (shape: Shape) => boolean = memoize((shape: Shape) => {
+  if (shape._tag === "Suspend") return true
+  if (shape._tag === "Arrays") return [...shape.elements, ...shape.rest].some(mayOverlap)
+  if (shape._tag === "Objects")
+    return [...shape.propertySignatures, ...shape.indexSignatures].some(({ type }) =>
+      mayOverlap(type)
+    )
+  if (shape._tag !== "Union") return false
+  const structs = membersOf(shape).filter(SchemaAST.isObjects)
+  const overlaps = structs.some((one, at) => structs.slice(0, at).some((o) => !differInTag(one, o)))
+  return overlaps || shape.types.some(mayOverlap)
+})
+
+const differInTag = (one: SchemaAST.Objects, other: Shape): boolean =>
+  one.propertySignatures.some(({ name, type }) => {
+    const tag = declaredIn(other).get(name)
+    return type._tag === "Literal" && tag?._tag === "Literal" && tag.literal !== type.literal
+  })

@@ -1,0 +1,141 @@
+/**
+ * Encodes the records of a view as `SchemaBytes` does, and loses no part of them.
+ *
+ * A value that JSON would change is refused. A union prefers the member that knows the most of a record. A
+ * change keeps the stored fields that the schema does not know. A state machine must use none of this,
+ * because its codec is part of `apply`.
+ * Proof: `test/layers/program/RecordBytes.test.ts`, `UnknownFields.test.ts`.
+ */
+import * as Effect from "effect/Effect"
+import * as Redacted from "effect/Redacted"
+import * as Result from "effect/Result"
+import * as Schema from "effect/Schema"
+import * as SchemaAST from "effect/SchemaAST"
+import type { Malformed } from "../../domain/bytes/Errors.ts"
+import { typeOf } from "../decorators/OptionArguments.ts"
+import * as JsonShape from "./JsonShape.ts"
+import type { Replacement } from "./KvModify.ts"
+import * as PendingWork from "./PendingWork.ts"
+import * as SchemaBytes from "./SchemaBytes.ts"
+import * as Text from "./Text.ts"
+import * as UnknownFields from "./UnknownFields.ts"
+
+type Parsed<A> = Result.Result<A, Schema.SchemaError>
+
+export interface RecordBytes<A> extends Pick<SchemaBytes.SchemaBytes<A>, "decode"> {
+  /** The `result` is the value that a read of the `bytes` returns. */
+  readonly encode: (value: A) => Parsed<Replacement<A>>
+  /** Encodes the result of `change`, which may run twice. `key` is used only in an error. */
+  readonly modify: <E, R>(
+    stored: { readonly key: string; readonly bytes: Uint8Array },
+    change: (value: A) => Effect.Effect<A, E, R>
+  ) => Effect.Effect<Replacement<A>, E | Malformed | Schema.SchemaError, R>
+}
+
+const jsonText = Schema.fromJsonString(Schema.Unknown)
+const parse = Schema.decodeUnknownResult(jsonText)
+const stringify = Schema.encodeResult(jsonText)
+const strictly = { onExcessProperty: "error" } as const
+
+export function make<A>(schema: SchemaBytes.StorableSchema<A>, format: string): RecordBytes<A> {
+  const codec = Schema.toCodecJson(schema)
+  const shape = SchemaAST.toEncoded(codec.ast)
+  const encodeFirst = Schema.encodeResult(codec)
+  const decodeFirst = Schema.decodeUnknownResult(codec)
+
+  // Effect takes the first member of a union that accepts a value, and drops the fields of later members.
+  const toJson = (value: A): Parsed<unknown> =>
+    JsonShape.mayOverlap(shape)
+      ? Result.orElse(encodeFirst(value, strictly), () => encodeFirst(value))
+      : encodeFirst(value)
+  const fromJson = (json: unknown): Parsed<A> => {
+    const first = decodeFirst(json)
+    if (!JsonShape.mayOverlap(shape) || Result.isFailure(first)) return first
+    if (JsonShape.isDecodedWhole(json, first.success)) return first
+    return Result.orElse(decodeFirst(JsonShape.knownPartOf(shape, json), strictly), () => first)
+  }
+  const fromText = (text: string) => Result.flatMap(parse(text), fromJson)
+
+  const read = (bytes: Uint8Array, key?: string) =>
+    SchemaBytes.decodeWith(bytes, { format, key }, (text) =>
+      Result.flatMap(parse(text), (json) =>
+        Result.map(fromJson(json), (value) => ({ text, json, value }))
+      )
+    )
+  const replacementOf = (text: string) =>
+    Result.map(fromText(text), (result) => ({ bytes: Buffer.from(text), result }))
+  const encode = (value: A) => {
+    const encoded = Result.flatMap(toJson(value), (json) =>
+      Result.flatMap(stringify(json), (text) => {
+        const loss = lossIn(json)
+        return loss === undefined
+          ? Result.map(replacementOf(text), ({ bytes, result }) => ({ bytes, result, json }))
+          : Result.fail(Text.schemaErrorOf(`a value must not be or contain ${loss}`))
+      })
+    )
+    return SchemaBytes.refusingWork(schema, value, encoded)
+  }
+
+  const modifyKnownPart = Effect.fnUntraced(function* <E, R>(
+    text: string,
+    value: A,
+    change: (value: A) => Effect.Effect<A, E, R>
+  ) {
+    const attempt = Effect.fnUntraced(function* (value: A, isMarked: boolean) {
+      // A schema may read a form that it cannot write. The stored JSON then stands in for that form.
+      const json = Result.getOrElse(toJson(value), () => JSON.parse(text))
+      const origins = UnknownFields.of(shape, text, { value, json: structuredClone(json) })
+      if (isMarked) origins.mark()
+      const next = yield* change(value)
+      if (isMarked) origins.unmark(next)
+      return origins.merge({ value: next, json: (yield* Effect.fromResult(encode(next))).json })
+    })
+    let merged = yield* attempt(value, false)
+    if (merged.isInDoubt) {
+      const again = attempt(yield* Effect.fromResult(fromText(text)), true)
+      const marked = yield* Effect.orElseSucceed(again, () => merged)
+      // The marks can mislead a change that compares objects. It then keeps other objects, or fails.
+      if (marked.survivors === merged.survivors) merged = marked
+    }
+    return yield* Effect.fromResult(replacementOf(merged.text))
+  })
+
+  return {
+    encode,
+    decode: (bytes, key) => Result.map(read(bytes, key), ({ value }) => value),
+    modify: ({ bytes, key }, change) =>
+      Effect.flatMap(Effect.fromResult(read(bytes, key)), ({ json, text, value }) =>
+        JsonShape.isDecodedWhole(json, value) || JsonShape.knownPartOf(shape, json) === json
+          ? Effect.flatMap(change(value), (next) => Effect.fromResult(encode(next)))
+          : modifyKnownPart(text, value, change)
+      )
+  }
+}
+
+/**
+ * Names the first part that `JSON.stringify` drops or changes, with its remedy. Only a schema that passes its
+ * input through, such as `Schema.Any`, leaves one. An `undefined` field reads back as `undefined`.
+ */
+function lossIn(json: unknown): string | undefined {
+  if (json === null || typeof json === "string" || typeof json === "boolean") return undefined
+  if (Number.isFinite(json)) return undefined
+  if (!isPlain(json)) {
+    const name = typeof json === "number" ? `${json}` : typeOf(json)
+    return (
+      PendingWork.describe(json) ??
+      `${Redacted.isRedacted(json) ? "Redacted" : name} where its schema allows only JSON; describe that field with a schema such as Schema.Redacted or Schema.Date, instead of Schema.Any`
+    )
+  }
+  const isArray = Array.isArray(json)
+  for (const part of isArray ? json : Object.values(json)) {
+    const loss = part === undefined && !isArray ? undefined : lossIn(part)
+    if (loss !== undefined) return loss
+  }
+  return undefined
+}
+
+/** An object from another realm has another `Object.prototype`. */
+const isPlain = (value: unknown): value is object =>
+  JsonShape.hasFields(value) &&
+  typeof value.toJSON !== "function" &&
+  (Array.isArray(value) || Object.getPrototypeOf(Object.getPrototypeOf(value) ?? value) === null)

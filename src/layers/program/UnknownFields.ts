@@ -1,0 +1,252 @@
+/**
+ * Carries the fields that a schema does not know from a stored record to the result of a program's change.
+ *
+ * Each object of the result gets the unknown fields of its *origin*, the stored object that it stands for:
+ *
+ * 1. the same object, wherever the program has put it, or a copy that is known to come from it;
+ * 2. in a struct or a record, the object that had the same name, unless a union has changed its member;
+ * 3. in an array, the element with the same content, or else with the same `id`;
+ * 4. in an array of class instances, an element that the program has copied, and that has a field in common.
+ *
+ * An index proves nothing, and neither does a resemblance: a changed element and its replacement can look
+ * alike. {@link Origins.mark} tells them apart. Proof: `test/layers/program/UnknownFields.test.ts`.
+ */
+import * as Predicate from "effect/Predicate"
+import * as Redacted from "effect/Redacted"
+import * as JsonShape from "./JsonShape.ts"
+import { type Fields, hasFields, type Shape } from "./JsonShape.ts"
+
+/** A value as the program sees it, and its JSON as the schema writes it. */
+export interface Encoded {
+  readonly value: unknown
+  readonly json: unknown
+}
+
+interface Origin {
+  /** The position among the record's origins, which is the same each time that the record is decoded. */
+  readonly index: number
+  readonly json: Fields
+  readonly unknown: ReadonlyArray<readonly [name: string, field: unknown]>
+  readonly children: Map<string, Origin>
+  /** The program has copied this instance of a class. A constructor drops the mark of the copy. */
+  isCopied?: boolean
+}
+
+export interface Merged {
+  readonly text: string
+  /** Unknown fields have no certain heir, and an object has no certain origin. */
+  readonly isInDoubt: boolean
+  /** Lists the stored objects that the result holds unchanged, in order. */
+  readonly survivors: string
+}
+
+export interface Origins {
+  /** Gives each decoded object a symbol, which `{ ...object }` copies. Structural equality sees it too. */
+  readonly mark: () => void
+  /** Removes the symbols from the program's result, and notes the origin of each copy. */
+  readonly unmark: (result: unknown) => void
+  readonly merge: (next: Encoded) => Merged
+}
+
+/** Call it before the program can change `current.value` in place. `text` is the stored record. */
+export function of(shape: Shape, text: string, current: Encoded): Origins {
+  const originKey = Symbol("origin")
+  const origins: Array<Origin> = []
+  const originals = new Map<unknown, Origin>()
+  const copies = new Map<unknown, Origin>()
+
+  const visit = (shape: Shape, stored: unknown, exact: unknown, { json, value }: Encoded) => {
+    if (!hasFields(stored) || !hasFields(json) || shape._tag === "Any") return undefined
+    if (Array.isArray(stored) !== Array.isArray(json)) return undefined
+    const member = JsonShape.memberFor(shape, stored)
+    const shapeOf = (name: string) => JsonShape.fieldOf(member, stored, name)
+    const unknown = Object.entries(exact as Fields).filter(([name]) => shapeOf(name) === undefined)
+    const origin: Origin = { index: origins.length, json, unknown, children: new Map() }
+    origins.push(origin)
+    if (hasFields(contentOf(value))) originals.set(contentOf(value), origin)
+    const parts = partsOf({ json, value })
+    for (const [name, storedName] of storedNamesOf(json, stored, member)) {
+      const field = shapeOf(storedName)
+      const part = { json: json[name], value: parts[name] }
+      const child = field && visit(field, stored[storedName], (exact as Fields)[storedName], part)
+      if (child !== undefined) origin.children.set(name, child)
+    }
+    return origin
+  }
+  const root = visit(shape, JSON.parse(text), parseExactly(text), current)
+
+  const merge = (next: Encoded): Merged => {
+    const certainOriginOf = (value: unknown) =>
+      originals.get(contentOf(value)) ?? copies.get(contentOf(value))
+    const claimed = new Set<Origin | undefined>()
+    const survivors: Array<number> = []
+    forEachObject(next.value, (value) => {
+      claimed.add(certainOriginOf(value))
+      if (originals.has(value)) survivors.push(originals.get(value)!.index)
+    })
+    const heirs = new Set<Origin | undefined>()
+    let hasStranger = false
+
+    const build = (shape: Shape, { json, value }: Encoded, guess?: Origin, isSure = true) => {
+      if (!hasFields(json) || shape._tag === "Any") return json
+      const certain = certainOriginOf(value)
+      const isHeir = guess && !claimed.has(guess) && isSameMember(shape, guess.json, json)
+      const origin = certain ?? (isHeir ? guess : undefined)
+      const isKnown = certain !== undefined || (isSure && origin !== undefined)
+      if (isKnown) heirs.add(origin)
+      else hasStranger = true
+      const member = JsonShape.memberFor(shape, json)
+      const shapeOf = (name: string) => JsonShape.fieldOf(member, json, name)
+      const parts = partsOf({ json, value })
+      const isArray = Array.isArray(json)
+      const guesses = isArray
+        ? guessElements(
+            [...(origin?.children.values() ?? [])].filter((child) => !claimed.has(child)),
+            Object.entries(json).filter(([name]) => !certainOriginOf(parts[name]))
+          )
+        : origin?.children
+      const fields = Object.keys(json).map((name): readonly [string, unknown] => {
+        const part = { json: json[name], value: parts[name] }
+        return [name, build(shapeOf(name) ?? shape, part, guesses?.get(name), isKnown && !isArray)]
+      })
+      if (isArray) return fields.map(([, field]) => field)
+      // A field that the schema knows here is the program's to write or to leave out.
+      const kept = origin?.unknown.filter(([name]) => shapeOf(name) === undefined) ?? []
+      return Object.fromEntries([...fields, ...kept])
+    }
+    const text = JSON.stringify(build(shape, next, root))
+    const hasOrphan = origins.some((origin) => origin.unknown.length > 0 && !heirs.has(origin))
+    return { text, isInDoubt: hasOrphan && hasStranger, survivors: survivors.join() }
+  }
+
+  return {
+    merge,
+    mark: () => {
+      for (const [value, origin] of originals) {
+        // An object with nothing to inherit may be a shared constant, such as `Option.none()`.
+        if (!Predicate.isObject(value) || origin.unknown.length + origin.children.size === 0)
+          continue
+        const get = () => {
+          origin.isCopied = Object.getPrototypeOf(value) !== Object.prototype
+          return origin.index
+        }
+        Reflect.defineProperty(value, originKey, { get, enumerable: true, configurable: true })
+      }
+    },
+    unmark: (result) => {
+      for (const value of originals.keys()) Reflect.deleteProperty(value as object, originKey)
+      forEachObject(result, (value) => {
+        if (!Object.hasOwn(value, originKey)) return
+        copies.set(value, origins[Reflect.get(value, originKey)]!)
+        Reflect.deleteProperty(value, originKey)
+      })
+    }
+  }
+}
+
+/** Keeps the digits of each number, which a double might round. */
+const parseExactly = (text: string): unknown =>
+  JSON.parse(text, (_, value: unknown, context?: { readonly source: string }) =>
+    typeof value === "number" ? rawJSON(context!.source) : value
+  )
+const { rawJSON } = JSON as unknown as { readonly rawJSON: (text: string) => unknown }
+
+const contentOf = (value: unknown): unknown =>
+  Redacted.isRedacted(value) ? Redacted.value(value) : value
+
+/** Returns the parts of a value under the names that they have in its JSON, as far as the two are alike. */
+function partsOf({ json, value: wrapped }: Encoded): Readonly<Fields> {
+  const value = contentOf(wrapped)
+  if (!Array.isArray(json)) return hasFields(value) ? value : {}
+  const items = Predicate.isIterable(value) ? [...value] : []
+  return items.length === json.length ? { ...(items as object) } : {}
+}
+
+/** Visits each object within a value once. */
+function forEachObject(root: unknown, visit: (value: object) => void): void {
+  const values = new Set([root])
+  for (const value of values) {
+    if (!hasFields(value) || ArrayBuffer.isView(value)) continue
+    visit(value)
+    const parts = Predicate.isIterable(value) ? value : Object.values(value)
+    for (const part of Redacted.isRedacted(value) ? [contentOf(value)] : parts) {
+      if (hasFields(part)) values.add(part)
+    }
+  }
+}
+
+function isSameMember(shape: Shape, before: Fields, after: Fields): boolean {
+  const members = JsonShape.membersFor(shape, before)
+  return JsonShape.membersFor(shape, after).some((member) => members.includes(member))
+}
+
+const sorted = (_: string, value: unknown): unknown =>
+  Predicate.isObject(value)
+    ? Object.fromEntries(Object.entries(value).sort(([one], [other]) => (one < other ? -1 : 1)))
+    : value
+const contentKeyOf = (json: unknown): string | undefined => JSON.stringify(json, sorted)
+
+type Named<A> = readonly [name: string, item: A]
+
+/**
+ * Pairs, in order, the items whose key occurs equally often on both sides, and at most `countMax` times.
+ * Returns the right items by the left names.
+ */
+function pairsOf<A>(
+  left: ReadonlyArray<Named<unknown>>,
+  right: ReadonlyArray<readonly [item: A, json: unknown]>,
+  keyOf: (json: unknown) => string | undefined,
+  countMax = left.length
+): Map<string, A> {
+  const pairs = new Map<string, A>()
+  if (left.length === 0 || right.length === 0) return pairs
+  const groups = Map.groupBy(right, ([, json]) => keyOf(json))
+  for (const [key, items] of Map.groupBy(left, ([, json]) => keyOf(json))) {
+    const group = groups.get(key)
+    if (key === undefined || group?.length !== items.length || items.length > countMax) continue
+    for (const [at, [name]] of items.entries()) pairs.set(name, group[at]![0])
+  }
+  return pairs
+}
+
+function guessElements(
+  origins: ReadonlyArray<Origin>,
+  elements: ReadonlyArray<Named<unknown>>
+): Map<string, Origin> {
+  const pairs = new Map<string, Origin>()
+  const pairBy = (among: ReadonlyArray<Origin>, keyOf: typeof contentKeyOf, countMax?: number) => {
+    const taken = new Set(pairs.values())
+    const left = elements.filter(([name]) => !pairs.has(name))
+    const right = among.filter((each) => !taken.has(each)).map((each) => [each, each.json] as const)
+    for (const pair of pairsOf(left, right, keyOf, countMax)) pairs.set(...pair)
+  }
+  const fieldKeyOf = (name: string) => (json: unknown) =>
+    contentKeyOf(hasFields(json) ? (json[name] ?? undefined) : undefined)
+  pairBy(origins, contentKeyOf)
+  pairBy(origins, fieldKeyOf("id"), 1)
+  const copied = origins.filter(({ isCopied }) => isCopied)
+  for (const name of Object.keys(copied[0]?.json ?? {})) pairBy(copied, fieldKeyOf(name), 1)
+  return pairs
+}
+
+/**
+ * Pairs the names in a record's JSON with those in the stored JSON. A schema can reorder an array as it
+ * decodes, so equal elements are paired first. The others were converted, and keep their order.
+ */
+function storedNamesOf(json: Fields, stored: Fields, member: Shape): Iterable<Named<string>> {
+  if (!Array.isArray(json))
+    return Object.keys(json).flatMap((name) => (Object.hasOwn(stored, name) ? [[name, name]] : []))
+  const names = Object.keys(stored)
+  const knownOf = (name: string) =>
+    JsonShape.knownPartOf(JsonShape.fieldOf(member, stored, name)!, stored[name])
+  const equal = pairsOf(
+    Object.entries(json),
+    names.map((name) => [name, knownOf(name)]),
+    contentKeyOf
+  )
+  const taken = new Set(equal.values())
+  const converted = Object.keys(json).filter((name) => !equal.has(name))
+  const remaining = names.filter((name) => !taken.has(name))
+  if (converted.length !== remaining.length) return equal
+  return [...equal, ...converted.map((name, at) => [name, remaining[at]!] as const)]
+}
