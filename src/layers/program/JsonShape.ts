@@ -51,6 +51,12 @@ export function memberFor(shape: Shape, json: Fields): Shape {
   )
 }
 
+/** Whether the codec leaves the fields of its input as they are. An empty struct does so too. */
+const passesThrough = (shape: Shape): boolean =>
+  shape._tag === "Objects"
+    ? shape.propertySignatures.length + shape.indexSignatures.length === 0
+    : shape._tag === "Any" || shape._tag === "Declaration"
+
 /** Returns the shape of a field or an element of `json`, or `undefined` if the member does not know it. */
 export function fieldOf(member: Shape, json: Fields, name: string): Shape | undefined {
   if (member._tag === "Arrays") {
@@ -58,9 +64,7 @@ export function fieldOf(member: Shape, json: Fields, name: string): Shape | unde
     const inTail = Number(name) - (json.length as number) + rest.length
     return elements[Number(name)] ?? rest[Math.max(0, inTail)]
   }
-  // An empty struct passes its input through, as `Schema.Any` does.
-  if (member._tag !== "Objects" || declaredIn(member).size + member.indexSignatures.length === 0)
-    return SchemaAST.any
+  if (member._tag !== "Objects" || passesThrough(member)) return SchemaAST.any
   return (
     declaredIn(member).get(name) ??
     member.indexSignatures.find(({ parameter }) => guardOf(parameter)(name))?.type
@@ -83,29 +87,36 @@ export function knownPartOf(shape: Shape, json: unknown): unknown {
   return Array.isArray(json) ? known.map(([, part]) => part) : Object.fromEntries(known)
 }
 
-/** Whether the decoded value has every field of the JSON. This is the quick proof that none is unknown. */
-export function isDecodedWhole(json: unknown, value: unknown): boolean {
-  if (!hasFields(json) || json === value) return true
-  if (!hasFields(value)) return false
-  if (Array.isArray(json)) return json.every((item, at) => isDecodedWhole(item, value[at]))
-  for (const name in json) {
-    if (!Object.hasOwn(value, name) || !isDecodedWhole(json[name], value[name])) return false
+/** Whether `to` certainly has every field of `from`. This is the quick proof that a codec has dropped none. */
+export function hasEveryField(from: unknown, to: unknown): boolean {
+  if (!hasFields(from) || from === to) return true
+  if (!hasFields(to)) return false
+  if (Array.isArray(from)) return from.every((item, at) => hasEveryField(item, to[at]))
+  for (const name in from) {
+    if (!Object.hasOwn(to, name) || !hasEveryField(from[name], to[name])) return false
   }
-  return true
+  return !(Symbol.iterator in from)
 }
 
-/** Whether two structs of one union may accept the same JSON. A recursive schema is not searched. */
-export const mayOverlap: (shape: Shape) => boolean = memoize((shape: Shape) => {
-  if (shape._tag === "Suspend") return true
-  if (shape._tag === "Arrays") return [...shape.elements, ...shape.rest].some(mayOverlap)
-  if (shape._tag === "Objects")
-    return [...shape.propertySignatures, ...shape.indexSignatures].some(({ type }) =>
-      mayOverlap(type)
-    )
-  if (shape._tag !== "Union") return false
+/** Builds a test of whether any part of a shape may pass `test`. A recursive part is not searched. */
+function mayHave(test: (shape: Shape) => boolean): (shape: Shape) => boolean {
+  const search = memoize((shape: Shape): boolean => {
+    if (shape._tag === "Suspend" || test(shape)) return true
+    if (shape._tag === "Union") return shape.types.some(search)
+    if (shape._tag === "Arrays") return [...shape.elements, ...shape.rest].some(search)
+    if (shape._tag !== "Objects") return false
+    return [...shape.propertySignatures, ...shape.indexSignatures].some(({ type }) => search(type))
+  })
+  return search
+}
+
+/** Whether the encoder may return a value that is not JSON. */
+export const mayPassThrough = mayHave(passesThrough)
+
+/** Whether two structs of one union may accept the same JSON. */
+export const mayOverlap = mayHave((shape) => {
   const structs = membersOf(shape).filter(SchemaAST.isObjects)
-  const overlaps = structs.some((one, at) => structs.slice(0, at).some((o) => !differInTag(one, o)))
-  return overlaps || shape.types.some(mayOverlap)
+  return structs.some((one, at) => structs.slice(0, at).some((other) => !differInTag(one, other)))
 })
 
 const differInTag = (one: SchemaAST.Objects, other: Shape): boolean =>

@@ -32,9 +32,18 @@ export interface RecordBytes<A> extends Pick<SchemaBytes.SchemaBytes<A>, "decode
   ) => Effect.Effect<Replacement<A>, E | Malformed | Schema.SchemaError, R>
 }
 
-const jsonText = Schema.fromJsonString(Schema.Unknown)
-const parse = Schema.decodeUnknownResult(jsonText)
-const stringify = Schema.encodeResult(jsonText)
+/** The engine's own errors quote the data. */
+const parse = (text: string): Parsed<unknown> =>
+  Result.try({
+    try: () => JSON.parse(text),
+    catch: () => Text.schemaErrorOf("the text is not JSON")
+  })
+const stringify = (json: unknown): Parsed<string> =>
+  Result.try({
+    try: () => JSON.stringify(json),
+    catch: () =>
+      Text.schemaErrorOf("a value must not contain a cycle, or a bigint under Schema.Any")
+  })
 const strictly = { onExcessProperty: "error" } as const
 
 export function make<A>(schema: SchemaBytes.StorableSchema<A>, format: string): RecordBytes<A> {
@@ -42,16 +51,19 @@ export function make<A>(schema: SchemaBytes.StorableSchema<A>, format: string): 
   const shape = SchemaAST.toEncoded(codec.ast)
   const encodeFirst = Schema.encodeResult(codec)
   const decodeFirst = Schema.decodeUnknownResult(codec)
+  const mayOverlap = JsonShape.mayOverlap(shape)
+  const mayPassThrough = JsonShape.mayPassThrough(shape)
 
   // Effect takes the first member of a union that accepts a value, and drops the fields of later members.
-  const toJson = (value: A): Parsed<unknown> =>
-    JsonShape.mayOverlap(shape)
-      ? Result.orElse(encodeFirst(value, strictly), () => encodeFirst(value))
-      : encodeFirst(value)
+  const isBest = (input: unknown, first: Parsed<unknown>) =>
+    !mayOverlap || Result.isFailure(first) || JsonShape.hasEveryField(input, first.success)
+  const toJson = (value: A): Parsed<unknown> => {
+    const first = encodeFirst(value)
+    return isBest(value, first) ? first : Result.orElse(encodeFirst(value, strictly), () => first)
+  }
   const fromJson = (json: unknown): Parsed<A> => {
     const first = decodeFirst(json)
-    if (!JsonShape.mayOverlap(shape) || Result.isFailure(first)) return first
-    if (JsonShape.isDecodedWhole(json, first.success)) return first
+    if (isBest(json, first)) return first
     return Result.orElse(decodeFirst(JsonShape.knownPartOf(shape, json), strictly), () => first)
   }
   const fromText = (text: string) => Result.flatMap(parse(text), fromJson)
@@ -67,7 +79,7 @@ export function make<A>(schema: SchemaBytes.StorableSchema<A>, format: string): 
   const encode = (value: A) => {
     const encoded = Result.flatMap(toJson(value), (json) =>
       Result.flatMap(stringify(json), (text) => {
-        const loss = lossIn(json)
+        const loss = mayPassThrough ? lossIn(json) : undefined
         return loss === undefined
           ? Result.map(replacementOf(text), ({ bytes, result }) => ({ bytes, result, json }))
           : Result.fail(Text.schemaErrorOf(`a value must not be or contain ${loss}`))
@@ -105,7 +117,7 @@ export function make<A>(schema: SchemaBytes.StorableSchema<A>, format: string): 
     decode: (bytes, key) => Result.map(read(bytes, key), ({ value }) => value),
     modify: ({ bytes, key }, change) =>
       Effect.flatMap(Effect.fromResult(read(bytes, key)), ({ json, text, value }) =>
-        JsonShape.isDecodedWhole(json, value) || JsonShape.knownPartOf(shape, json) === json
+        JsonShape.hasEveryField(json, value) || JsonShape.knownPartOf(shape, json) === json
           ? Effect.flatMap(change(value), (next) => Effect.fromResult(encode(next)))
           : modifyKnownPart(text, value, change)
       )

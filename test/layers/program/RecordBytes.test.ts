@@ -56,7 +56,8 @@ it.effect("Schema.Any stores JSON, also with undefined fields or without a proto
     yield* view.put("a", { absent: undefined, list: [null, 1.5, "", false], bare })
     expect(yield* view.get("a")).toEqual({ list: [null, 1.5, "", false], bare })
     bare.cycle = bare
-    expect((yield* Effect.flip(view.put("a", bare)))._tag).toBe("SchemaError")
+    for (const value of [bare, 1n, undefined])
+      expect((yield* Effect.flip(view.put("a", value)))._tag).toBe("SchemaError")
   }).pipe(Effect.provide(quietNode()))
 )
 
@@ -93,5 +94,19 @@ it.effect("a union with Schema.Json still decodes a record that has an unknown f
     const view = yield* KvValues.make({ prefix: "a/", value })
     yield* Kv.put("a/a", '{"at":"1970-01-01T00:00:00.000Z","more":1}')
     expect(yield* view.get("a")).toEqual({ at: new Date(0) })
+  }).pipe(Effect.provide(quietNode()))
+)
+
+it.effect("a union within a map or a secret stores the fields of a later member", () =>
+  Effect.gen(function* () {
+    const User = Schema.Union([V1, V2])
+    const admin = { name: "Ada", role: "admin" }
+    const maps = yield* KvValues.make({
+      prefix: "",
+      value: Schema.ReadonlyMap(Schema.String, User)
+    })
+    const secrets = yield* KvValues.make({ prefix: "", value: Schema.Redacted(User) })
+    expect((yield* maps.upsert("map", () => new Map([["a", admin]]))).get("a")).toEqual(admin)
+    expect(Redacted.value(yield* secrets.upsert("s", () => Redacted.make(admin)))).toEqual(admin)
   }).pipe(Effect.provide(quietNode()))
 )
