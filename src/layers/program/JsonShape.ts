@@ -87,7 +87,7 @@ export function knownPartOf(shape: Shape, json: unknown): unknown {
   return Array.isArray(json) ? known.map(([, part]) => part) : Object.fromEntries(known)
 }
 
-/** Whether `to` certainly has every field of `from`. This is the quick proof that a codec has dropped none. */
+/** Whether `to` certainly has every field of `from`. This quickly shows that a codec has dropped none. */
 export function hasEveryField(from: unknown, to: unknown): boolean {
   if (!hasFields(from) || from === to) return true
   if (!hasFields(to)) return false
