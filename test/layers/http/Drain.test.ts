@@ -250,19 +250,20 @@ describe("a gateway that stops", () => {
         Effect.all([stoppable, stoppable]),
         client
       )
-      const { lease, place, waiting } = yield* Effect.promise(async () => {
+      const { key, place, waiting } = yield* Effect.promise(async () => {
         const grant = async () => (await ask("POST /v1/leases", { seconds: 600 })).body.id
         const [holder, lease] = [await grant(), await grant()]
         await ask("POST /v1/locks/job", { lease: holder })
         const { revision: from } = (await ask("POST /v1/tickets", { prefix: "job/" })).body
-        const joined = ask(`GET /v1/watch?key=job/${lease}&revision=${from}`)
+        const joined = ask(`GET /v1/watch?prefix=job/&revision=${from}`)
         const waiting = first.ask("POST /v1/locks/job", { lease })
-        return { lease, place: (await joined).body.revision, waiting }
+        const { changes, revision } = (await joined).body
+        return { key: changes[0].key, place: revision, waiting }
       })
       yield* Fiber.join(yield* first.stop)
       yield* Effect.promise(async () => {
         expect(await waiting).toMatchObject({ status: 409, body: { error: "LockHeld" } })
-        expect((await ask(`GET /v1/keys/job/${lease}`)).body.createRevision).toBe(place)
+        expect((await ask(`GET /v1/keys/${key}`)).body.createRevision).toBe(place)
       })
     })
   )

@@ -152,6 +152,17 @@ describe("with conditional requests to the HTTP gateway", () => {
 })
 
 describe("for a client that uses HTTP", () => {
+  test("a list skips the key of a lock, but not a key that is named after the lease", async ({
+    ask
+  }) => {
+    const lease = (await ask("POST /v1/leases", { seconds: 600 })).body.id
+    await ask("POST /v1/locks/job", { lease })
+    await ask(`PUT /v1/keys/worker/${lease}`, { value: "x", lease })
+    expect((await ask("GET /v1/keys?limit=1")).body.entries).toMatchObject([
+      { key: `worker/${lease}` }
+    ])
+  })
+
   test("a lock can be acquired, read and released even if its name is very long or has special characters", async ({
     ask
   }) => {

@@ -27,6 +27,7 @@ import * as RemoteLockWaiter from "../../../src/layers/locks/RemoteLockWaiter.ts
 import { text } from "../../support/NodeCalls.ts"
 import { quietNode } from "../../support/QuietNode.ts"
 import { servedNode } from "../../support/ServedNode.ts"
+import * as WaiterKeys from "../../support/WaiterKeys.ts"
 
 const id = "ab".repeat(16)
 const newLease = Effect.map(SealogLeases.keep("1 hour"), ({ leaseId }) => leaseId)
@@ -124,8 +125,10 @@ describe("a key that is named like a lock waiter's key but has no lease", () => 
     "does not give a remote caller with the same key name an earlier place in the lock's queue",
     function* () {
       const leaseId = yield* newLease
-      const { revision } = yield* Kv.put(`job/${leaseId}`, "")
-      const { fencing } = yield* (yield* RemoteLockWaiter.make).take({ name: "job", leaseId })
+      const take = (yield* RemoteLockWaiter.make).take({ name: "job", leaseId })
+      yield* take
+      const { revision } = yield* Kv.put((yield* WaiterKeys.under("job/"))[0]!, "")
+      const { fencing } = yield* take
       expect(fencing).toBeGreaterThan(revision)
     }
   )
@@ -276,6 +279,24 @@ onNode("Kv lists, counts and deletes a program's key that is named after its lea
   expect(yield* Kv.count()).toBe(1)
   expect(yield* Kv.deleteRange({ all: true })).toMatchObject({ deletedCount: 1 })
 })
+
+onNode("a remote caller's lock outlasts the deletion of its range", function* () {
+  yield* (yield* RemoteLockWaiter.make).take({ name: "job", leaseId: yield* newLease })
+  yield* Kv.deleteRange({ prefix: "job/" })
+  expect(yield* isFree("job")).toBe(false)
+})
+
+onNode(
+  "a remote caller keeps and leaves a place that a gateway of 1.13.0 has stored",
+  function* () {
+    const { leave, take } = yield* RemoteLockWaiter.make
+    const place = { name: "job", leaseId: yield* newLease }
+    const { revision } = yield* Kv.put(`job/${place.leaseId}`, "", { lease: place.leaseId })
+    expect(yield* take(place)).toEqual({ fencing: revision })
+    expect(yield* leave(place)).toEqual({ deleted: true })
+    expect(yield* isFree("job")).toBe(true)
+  }
+)
 
 onNode("an empty lock name or election name is refused with KeyEmpty", function* () {
   const places = yield* RemoteLockWaiter.make
