@@ -19,7 +19,7 @@ import * as KvRestorePage from "./KvRestorePage.ts"
 import * as SnapshotKeys from "./SnapshotKeys.ts"
 import * as SnapshotReading from "./SnapshotReading.ts"
 
-/** One key, or the keys that satisfy all the bounds. `all` allows a missing or empty bound. */
+/** One key, or the keys that satisfy all the bounds. `all` allows a range without a bound. */
 export type Selection = { readonly key: Uint8Array } | (Span.Bounds & { readonly all: boolean })
 
 export interface Options {
@@ -50,10 +50,15 @@ export type Event =
 /** The errors of `restoreKeys`. Only after `RestoreStopped` can keys have been written. */
 export type Failure = Effect.Error<ReturnType<typeof restore>>
 
-/** A restore needs a key, bounds that are not empty, or `all`. Nothing was written. */
-export class KeysNotSelected extends ReadableError.Tagged("KeysNotSelected") {
+/** A restore needs a key, bounds that are not doubtful, or `all`. Nothing was written. */
+export class KeysNotSelected extends ReadableError.Tagged("KeysNotSelected")<{
+  /** The doubtful bound, if there is one. */
+  readonly doubt?: Span.Doubt | undefined
+}> {
   override get message(): string {
-    return "nothing was restored. Pass a key, or a range in which none of --prefix, --from and --until is empty. To restore every key, pass --all (in a program, `all: true`)"
+    if (this.doubt !== undefined)
+      return `nothing was restored, because ${Span.adviceOf(this.doubt, true)}`
+    return "nothing was restored. Pass a key, or a range with --prefix, --from or --until. To restore every key, pass --all (in a program, `all: true`)"
   }
 }
 
@@ -87,7 +92,7 @@ const restore = Effect.fnUntraced(function* (options: Options, report: Report) {
     overwrite,
     reportLast = () => Effect.void
   } = options
-  const span = yield* spanOf(options, report)
+  const span = yield* spanOf(options)
   const store = yield* KvStore
   // This read is linearizable, and precedes the slow work: loading the KEK, and checking the file.
   const overwritesThrough =
@@ -132,18 +137,15 @@ const restore = Effect.fnUntraced(function* (options: Options, report: Report) {
   return counts as KeyDifference.Counts
 })
 
-const spanOf = Effect.fnUntraced(function* ({ dryRun, keys }: Options, report: Report) {
+const spanOf = Effect.fnUntraced(function* ({ dryRun, keys }: Options) {
   if ("key" in keys) {
     const refusal = Txn.keyRefusalOf(keys.key)
     return refusal === undefined ? Span.only(keys.key) : yield* refusal
   }
-  if (!Span.isNamed(keys) && !keys.all && !dryRun) return yield* new KeysNotSelected()
-  for (const bound of Span.idleBoundsOf(keys)) {
-    // In a read, an empty bound means every key.
-    if (bound.isUnset && dryRun) continue
-    const message = Span.warningOf(bound, `the bound \`${bound.name}\``)
-    yield* report({ _tag: "Warning", message })
-  }
+  const doubt = Span.doubtOf(keys)
+  // In a read, an empty bound means every key.
+  if (dryRun ? doubt?.problem === "outside" : doubt || !(keys.all || Span.isNamed(keys)))
+    return yield* new KeysNotSelected({ doubt })
   return Span.of(keys)
 })
 

@@ -39,20 +39,18 @@ it.live("the help of `kv delete` does not claim that `--prefix` defaults to all 
   })
 )
 
-it.live(
-  "`kv delete` and its dry run warn if `--from` lies outside `--prefix` and so excludes no key",
-  () =>
-    Effect.gen(function* () {
-      const kv = yield* commandOfNode
-      yield* kv("put event/1 v")
-      for (const command of ["delete --dry-run", "delete"]) {
-        expect((yield* kv(`${command} --prefix event/ --from event/5`)).stderr).toBe("")
-        const { code, stderr, stdout } = yield* kv(`${command} --prefix event/ --from 5`)
-        expect([code, stdout]).toEqual([0, expect.stringContaining("1 key")])
-        expect(stderr).toContain("--from spares no key")
-        expect(stderr).not.toMatch(/event|5/)
-      }
-    })
+it.live("`kv delete` and its dry run refuse a `--from` that lacks `--prefix`", () =>
+  Effect.gen(function* () {
+    const kv = yield* commandOfNode
+    yield* kv("put event/1 v")
+    for (const command of ["delete --dry-run", "delete"]) {
+      expect((yield* kv(`${command} --prefix event/ --from event/5`)).stderr).toBe("")
+      const { code, stderr } = yield* kv(`${command} --prefix event/ --from 5`)
+      expect([code, (yield* kv("range --count")).stdout]).toEqual([1, "1\n"])
+      expect(stderr).toContain("--from does not begin with --prefix")
+      expect(stderr).not.toMatch(/event|5/)
+    }
+  })
 )
 
 it.live("`kv delete` spares the key of a lock in a range, and `kv range` shows it", () =>

@@ -4,6 +4,7 @@ import { writeFileSync } from "node:fs"
 import { join } from "node:path"
 import { expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
+import * as WaiterKey from "../../../src/domain/lease/WaiterKey.ts"
 import * as CommandInProcess from "../../support/CommandInProcess.ts"
 import * as Manual from "../../support/Manual.ts"
 import { temporaryDirectory } from "../../support/ProcessSealog.ts"
@@ -94,6 +95,13 @@ it.live("`kv import` refuses an empty prefix and an empty pipe, and skips leased
       expect(JSON.parse(stdout)).toMatchObject({ count: 0, skippedLeased: 1 })
     }
     expect((yield* sealog("kv range --count")).stdout).toBe("0\n")
+
+    const lock = `job/${WaiterKey.idOf("0".repeat(32))}`
+    const lease = (yield* sealog("lease grant 3600")).stdout.trim()
+    yield* sealog(`kv put ${lock} x --lease ${lease}`)
+    const exported = (yield* sealog("kv export --include-leased")).stdout
+    const { stdout } = yield* sealog("kv import --json", exported)
+    expect(JSON.parse(stdout)).toMatchObject({ count: 0, skippedLeased: 1 })
   })
 )
 
@@ -107,17 +115,16 @@ it("the manual's recipe for a secret runs `kv put` only if the variable has a va
   expect([{}, { PASSWORD: "" }, { PASSWORD: "a b" }].map(outputWith)).toEqual(["", "", "put a b\n"])
 })
 
-it.live("`kv delete --all` warns of an empty bound or prefix, but not of none", () =>
+it.live("`kv delete` deletes nothing if a bound is empty, even with `--all`", () =>
   Effect.gen(function* () {
     const sealog = yield* commandOfNode
-    for (const key of ["a", "b"]) yield* sealog(`kv put ${key} 1`)
-    expect((yield* sealog("kv delete --all --dry-run")).stderr).toBe("")
-    for (const flags of ['--from "" --dry-run', '--until "" --dry-run', '--prefix ""']) {
-      expect(yield* sealog(`kv delete --all ${flags}`)).toMatchObject({
-        stdout: expect.stringContaining("2 keys"),
-        stderr: expect.stringContaining(`${flags.split(" ")[0]} spares no key, because it is empty`)
-      })
-    }
+    for (const key of ["a/1", "b"]) yield* sealog(`kv put ${key} 1`)
+    for (const flag of ["--from", "--until", "--prefix"])
+      expect((yield* sealog(`kv delete --all ${flag} ""`, "", 1)).stderr).toContain(
+        `${flag} is empty`
+      )
+    expect((yield* sealog("kv delete --prefix a/ --until a0")).stdout).toContain("deleted 1 key")
+    expect((yield* sealog("kv delete --all")).stdout).toContain("deleted 1 key")
   })
 )
 
