@@ -14,7 +14,6 @@ import type { Span } from "../../domain/kv/Span.ts"
 import * as Txn from "../../domain/kv/Txn.ts"
 import type { ChangeSet } from "../../domain/watch/Change.ts"
 import { Compacted } from "../../domain/watch/Errors.ts"
-import * as FutureRevision from "../../domain/watch/FutureRevision.ts"
 import { type KvReadFailure, KvStore } from "../../services/requests/KvStore.ts"
 import { Watch, type WatchFailure } from "../../services/requests/Watch.ts"
 
@@ -55,6 +54,9 @@ export const of = ({
     if (refusal !== undefined) return yield* refusal
     const watch = yield* Watch
     const { revision: newest } = yield* (yield* KvStore).range({ span, limit: 1, keysOnly: true })
+    // The store has gone back. An empty list would hide the next changes from a caller that polls.
+    if (from !== undefined && from > newest + 1)
+      return yield* new Compacted({ from, oldest: (newest + 1) as Revision })
     let { since } = yield* Effect.catchTag(
       watch.keep({ isRenewed: true }),
       "HistoryBytesOutOfRange",
@@ -71,7 +73,7 @@ export const of = ({
       if (next > newest) return yield* Effect.as(start, [[], Option.none()] as const)
       const page = yield* Effect.catchTag(pageOf(watch, span, next), "Compacted", Effect.succeed)
       if (page instanceof Compacted) {
-        if (FutureRevision.isRefusal(page)) return yield* page
+        if (page.from > page.oldest) return yield* page
         if (hasStarted || from !== undefined)
           return yield* new PastCompacted({ from: page.from, oldest: page.oldest })
         since = page.oldest
@@ -86,12 +88,10 @@ export const of = ({
 
 /** Reads one page, which ends with a mark. Returns its change sets, and the first revision of the next. */
 const pageOf = Effect.fnUntraced(function* (watch: Watch["Service"], span: Span, from: Revision) {
-  const all = yield* watch
-    .changes({ span, from, isResumed: true, isOnePage: true, marks: true })
-    .pipe(
-      Stream.takeUntil(({ changes, revision }) => changes.length === 0 && revision >= from),
-      Stream.runCollect
-    )
+  const all = yield* watch.changes({ span, from, isOnePage: true, marks: true }).pipe(
+    Stream.takeUntil(({ changes, revision }) => changes.length === 0 && revision >= from),
+    Stream.runCollect
+  )
   const next = ((all.at(-1)?.revision ?? 0) + 1) as Revision
   if (next <= from) return yield* Effect.die(new Error(markMissing))
   return { sets: all.filter(({ changes }) => changes.length > 0), next }

@@ -47,6 +47,17 @@ describe.each<[string, Layer.Layer<KvStore | Watch, unknown>]>([
   ["a node", Layer.suspend(quietNode)],
   ["a client", client]
 ])("on %s", (_, layer) => {
+  it.live("fails from beyond the next revision, because the store has gone back", () =>
+    Effect.gen(function* () {
+      yield* fill
+      expect(yield* list({ revision: 5 as Revision })).toEqual(["from 1 to 4"])
+      expect(yield* Effect.flip(list({ revision: 6 as Revision }))).toHaveProperty(
+        "_tag",
+        "Compacted"
+      )
+    }).pipe(Effect.provide(layer))
+  )
+
   it.live("lists the changes of a key, of a range or from a revision, and ends", () =>
     Effect.gen(function* () {
       yield* fill
