@@ -13,7 +13,9 @@ import { UpgradeUnfinished } from "../../domain/watch/Errors.ts"
 import type {
   ExpiringTxnOptions,
   ExpiryFailure,
+  KvStore,
   PutOptions,
+  ReadOptions,
   TxnOptions,
   WriteOptions
 } from "../../services/requests/KvStore.ts"
@@ -61,6 +63,21 @@ export function putOf(key: Uint8Array, value: Uint8Array, options: LifetimeOptio
     ? { _tag: "Put", key, value, lease: options.lease }
     : { _tag: "ExpiringPut", key, value, expiry }
 }
+
+/** Reads an entry with its deadline or its lease, so that a program that writes it back can keep them. */
+export const find = (
+  store: KvStore["Service"],
+  key: Uint8Array,
+  input: ReadOptions | undefined
+): ReturnType<KvStore["Service"]["get"]> =>
+  Effect.suspend(() => {
+    const options = OptionArguments.of("get", input, OptionArguments.get)
+    return Effect.map(store.get(key, { ...options, withExpiry: true }), (entry) => {
+      if (entry?.lease !== null || options.withExpiry === true) return entry
+      const { lease: _, ...fields } = entry
+      return fields
+    })
+  })
 
 /** A `KvStore`, or the command line's client. */
 export interface Store<A, E, F> {

@@ -7,6 +7,7 @@
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Stream from "effect/Stream"
+import * as UnpooledBytes from "../../domain/bytes/UnpooledBytes.ts"
 import type { NodeStopped } from "../../domain/engine/Errors.ts"
 import { ClientTransport } from "../client/ClientTransport.ts"
 import * as Endpoints from "../client/Endpoints.ts"
@@ -28,20 +29,18 @@ export const layer = (deadlineMillis: number): Layer.Layer<ClientTransport, Node
     })
   )
 
-/** These responses can hold the node's own objects. The client decodes the other results from bytes. */
+/** These responses can hold the node's own objects. The client decodes or copies the other results. */
 const withCopies = (rpc: Connection.Rpc): Connection.Rpc =>
   ({
     ...rpc,
     AdminStatus: () => Effect.map(rpc.AdminStatus(), copyOf),
-    KvRange: (range) => Effect.map(rpc.KvRange(range), copyOf),
-    KvTxn: (txn) => Effect.map(rpc.KvTxn(txn), copyOf),
     Watch: (watch) => Stream.map(rpc.Watch(watch), copyOf)
   }) as Connection.Rpc
 
-/** Copies a response as a socket would, so that the program owns it, and its bytes have a client's class. */
+/** Copies a response as a socket would, so that the program owns it. */
 function copyOf<A>(data: A): A {
   if (typeof data !== "object" || data === null) return data
-  if (data instanceof Uint8Array) return new Uint8Array(data) as A
+  if (data instanceof Uint8Array) return UnpooledBytes.copyOf(data) as A
   if (Array.isArray(data)) return data.map(copyOf) as A
   return Object.fromEntries(Object.entries(data).map(([name, part]) => [name, copyOf(part)])) as A
 }

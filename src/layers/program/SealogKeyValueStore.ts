@@ -149,7 +149,7 @@ const modify = <A extends string | Bytes, E>(
 ) =>
   KvModify.run(
     store,
-    { key, keepExpiry: false },
+    { key },
     Effect.fnUntraced(function* (entry) {
       if (entry === undefined) return undefined
       const result = change(yield* read(entry.value))

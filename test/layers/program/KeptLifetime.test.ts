@@ -3,11 +3,12 @@ import { expect, it } from "@effect/vitest"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
+import { KeyValueStore } from "effect/persistence/KeyValueStore"
 import * as Schema from "effect/Schema"
 import { SealogClient } from "../../../src/client.ts"
 import * as KvFrame from "../../../src/domain/api/KvFrame.ts"
 import * as KvResult from "../../../src/domain/kv/Result.ts"
-import { Kv, KvStore, KvValues, LeaseId, Leases } from "../../../src/index.ts"
+import { Kv, KvStore, KvValues, LeaseId, Leases, SealogKeyValueStore } from "../../../src/index.ts"
 import { ClientTransport } from "../../../src/layers/client/ClientTransport.ts"
 import * as KvStoreClient from "../../../src/layers/client/KvStoreClient.ts"
 import * as Handlers from "../../../src/layers/rpc/Handlers.ts"
@@ -151,4 +152,19 @@ it.effect("`modify` brings back no key whose lease ends while its function runs"
     expect(yield* view.modify("n", () => Effect.as(revoke, 1))).toBeUndefined()
     expect(yield* stored).toBeUndefined()
   }).pipe(Effect.provide(quietNode()))
+)
+
+it.effect("`find` returns the lifetime unasked, and Effect's `KeyValueStore` keeps it", () =>
+  Effect.gen(function* () {
+    const [view, lease] = [yield* counters, yield* granted]
+    const { modify } = yield* KeyValueStore
+    for (const lifetime of [{ expiresAt: hour }, { lease }, {}]) {
+      yield* view.put("n", 0, lifetime)
+      yield* modify("n", () => "1")
+      for (const entry of [yield* Kv.find("n"), yield* view.find("n")])
+        expect({ expiresAt: entry?.expiresAt, lease: entry?.lease }).toEqual(lifetime)
+    }
+  }).pipe(
+    Effect.provide(Layer.provideMerge(SealogKeyValueStore.layer({ prefix: "" }), quietNode()))
+  )
 )
