@@ -6,7 +6,9 @@
  * because its codec is part of `apply`.
  * Proof: `test/layers/program/RecordBytes.test.ts`, `UnknownFields.test.ts`.
  */
+import { isDeepStrictEqual } from "node:util"
 import * as Effect from "effect/Effect"
+import * as Exit from "effect/Exit"
 import * as Redacted from "effect/Redacted"
 import * as Result from "effect/Result"
 import * as Schema from "effect/Schema"
@@ -59,7 +61,9 @@ export function make<A>(schema: SchemaBytes.StorableSchema<A>, format: string): 
     !mayOverlap || Result.isFailure(first) || JsonShape.hasEveryField(input, first.success)
   const toJson = (value: A): Parsed<unknown> => {
     const first = encodeFirst(value)
-    return isBest(value, first) ? first : Result.orElse(encodeFirst(value, strictly), () => first)
+    if (isBest(value, first)) return first
+    const known = JsonShape.knownPartOf(SchemaAST.toType(schema.ast), value) as A
+    return Result.orElse(encodeFirst(known, strictly), () => first)
   }
   const fromJson = (json: unknown): Parsed<A> => {
     const first = decodeFirst(json)
@@ -79,9 +83,11 @@ export function make<A>(schema: SchemaBytes.StorableSchema<A>, format: string): 
   const encode = (value: A) => {
     const encoded = Result.flatMap(toJson(value), (json) =>
       Result.flatMap(stringify(json), (text) => {
-        const loss = mayPassThrough ? lossIn(json) : undefined
+        const stored = replacementOf(text)
+        const result = Result.getOrUndefined(stored)?.result
+        const loss = mayPassThrough ? lossOf(value, json, result) : undefined
         return loss === undefined
-          ? Result.map(replacementOf(text), ({ bytes, result }) => ({ bytes, result, json }))
+          ? Result.map(stored, ({ bytes, result }) => ({ bytes, result, json }))
           : Result.fail(Text.schemaErrorOf(`a value must not be or contain ${loss}`))
       })
     )
@@ -93,21 +99,17 @@ export function make<A>(schema: SchemaBytes.StorableSchema<A>, format: string): 
     value: A,
     change: (value: A) => Effect.Effect<A, E, R>
   ) {
-    const attempt = Effect.fnUntraced(function* (value: A, isMarked: boolean) {
-      // A schema may read a form that it cannot write. The stored JSON then stands in for that form.
-      const json = Result.getOrElse(toJson(value), () => JSON.parse(text))
-      const origins = UnknownFields.of(shape, text, { value, json: structuredClone(json) })
-      if (isMarked) origins.mark()
-      const next = yield* change(value)
-      if (isMarked) origins.unmark(next)
-      return origins.merge({ value: next, json: (yield* Effect.fromResult(encode(next))).json })
-    })
-    let merged = yield* attempt(value, false)
+    // A schema may read a form that it cannot write. The stored JSON then stands in for that form.
+    const json = structuredClone(Result.getOrElse(toJson(value), () => JSON.parse(text)))
+    const origins = UnknownFields.of(shape, text, { value, json })
+    const result = yield* change(value)
+    const next = { value: result, json: (yield* Effect.fromResult(encode(result))).json }
+    let merged = origins.merge(next)
     if (merged.isInDoubt) {
-      const again = attempt(yield* Effect.fromResult(fromText(text)), true)
-      const marked = yield* Effect.orElseSucceed(again, () => merged)
-      // The marks can mislead a change that compares objects. It then keeps other objects, or fails.
-      if (marked.survivors === merged.survivors) merged = marked
+      const twin = yield* Effect.fromResult(fromText(text))
+      const traceOf = UnknownFields.of(shape, text, { value: twin, json }).trace()
+      const again = yield* Effect.exit(Effect.suspend(() => change(twin)))
+      if (Exit.isSuccess(again)) merged = origins.merge(next, traceOf(again.value))
     }
     return yield* Effect.fromResult(replacementOf(merged.text))
   })
@@ -122,6 +124,12 @@ export function make<A>(schema: SchemaBytes.StorableSchema<A>, format: string): 
           : modifyKnownPart(text, value, change)
       )
   }
+}
+
+function lossOf(value: unknown, json: unknown, result: unknown): string | undefined {
+  const loss = lossIn(json)
+  // The instance of a class without fields passes through, and still reads back.
+  return loss === undefined || isDeepStrictEqual(value, result) ? emptiedIn(value, result) : loss
 }
 
 /**
@@ -141,6 +149,19 @@ function lossIn(json: unknown): string | undefined {
   const isArray = Array.isArray(json)
   for (const part of isArray ? json : Object.values(json)) {
     const loss = part === undefined && !isArray ? undefined : lossIn(part)
+    if (loss !== undefined) return loss
+  }
+  return undefined
+}
+
+/** Names the first container that reads back as a plain object. `Schema.Record` takes one for `{}`. */
+function emptiedIn(value: unknown, result: unknown): string | undefined {
+  if (!JsonShape.hasFields(value) || !JsonShape.hasFields(result)) return undefined
+  if (Redacted.isRedacted(value) || [Map, Set, Date].some((kind) => value instanceof kind))
+    return isPlain(result) ? lossIn(value) : undefined
+  if (ArrayBuffer.isView(value)) return undefined
+  for (const name in value) {
+    const loss = emptiedIn(value[name], result[name])
     if (loss !== undefined) return loss
   }
   return undefined

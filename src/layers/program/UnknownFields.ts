@@ -4,12 +4,13 @@
  * Each object of the result gets the unknown fields of its *origin*, the stored object that it stands for:
  *
  * 1. the same object, wherever the program has put it, or a copy that is known to come from it;
- * 2. in a struct or a record, the object that had the same name, unless a union has changed its member;
+ * 2. in a struct or a record, the object that had the same name, unless its `id` or union member differs;
  * 3. in an array, the element with the same content, or else with the same `id`;
  * 4. in an array of class instances, an element that the program has copied, and that has a field in common.
  *
  * An index proves nothing, and neither does a resemblance: a changed element and its replacement can look
- * alike. {@link Origins.mark} tells them apart. Proof: `test/layers/program/UnknownFields.test.ts`.
+ * alike. {@link Origins.trace} tells them apart.
+ * Proof: `test/layers/program/UnknownFields.test.ts`.
  */
 import * as Predicate from "effect/Predicate"
 import * as Redacted from "effect/Redacted"
@@ -36,16 +37,27 @@ export interface Merged {
   readonly text: string
   /** Unknown fields have no certain heir, and an object has no certain origin. */
   readonly isInDoubt: boolean
-  /** Lists the stored objects that the result holds unchanged, in order. */
+}
+
+/** What a run of the change on marked objects has shown. */
+export interface Trace {
+  readonly result: unknown
+  /** The index of the origin of each object of `result` that is a copy. */
+  readonly copies: ReadonlyMap<unknown, number>
+  /** The indexes of the instances of classes that were copied. */
+  readonly copied: ReadonlyArray<number>
+  /** Lists the stored objects that `result` holds unchanged, in order. */
   readonly survivors: string
 }
 
 export interface Origins {
-  /** Gives each decoded object a symbol, which `{ ...object }` copies. Structural equality sees it too. */
-  readonly mark: () => void
-  /** Removes the symbols from the program's result, and notes the origin of each copy. */
-  readonly unmark: (result: unknown) => void
-  readonly merge: (next: Encoded) => Merged
+  /**
+   * Gives each decoded object a symbol, which `{ ...object }` copies. Structural equality sees it too, so the
+   * result may be wrong, and must not be stored. The returned function reads the symbols in that result.
+   */
+  readonly trace: () => (result: unknown) => Trace
+  /** A `trace` tells the origins of those objects that stand at the same places in its result. */
+  readonly merge: (next: Encoded, trace?: Trace) => Merged
 }
 
 /** Call it before the program can change `current.value` in place. `text` is the stored record. */
@@ -75,22 +87,39 @@ export function of(shape: Shape, text: string, current: Encoded): Origins {
   }
   const root = visit(shape, JSON.parse(text), parseExactly(text), current)
 
-  const merge = (next: Encoded): Merged => {
+  const survivorsIn = (result: unknown): string => {
+    const indexes: Array<number | undefined> = []
+    forEachObject(
+      result,
+      (value) => originals.has(value) && indexes.push(originals.get(value)?.index)
+    )
+    return indexes.join()
+  }
+  const learn = (value: unknown, twin: unknown, trace: Trace): void => {
+    if (!hasFields(value) || !hasFields(twin) || ArrayBuffer.isView(value)) return
+    if (trace.copies.has(twin)) copies.set(value, origins[trace.copies.get(twin)!]!)
+    const [parts, twins] = [childrenOf(value), childrenOf(twin)]
+    if (parts.length === twins.length)
+      for (const [at, part] of parts.entries()) learn(part, twins[at], trace)
+  }
+
+  const merge = (next: Encoded, trace?: Trace): Merged => {
+    // The marks can mislead a change that compares objects. It then keeps other objects.
+    if (trace?.survivors === survivorsIn(next.value)) {
+      learn(next.value, trace.result, trace)
+      for (const index of trace.copied) origins[index]!.isCopied = true
+    }
     const certainOriginOf = (value: unknown) =>
       originals.get(contentOf(value)) ?? copies.get(contentOf(value))
     const claimed = new Set<Origin | undefined>()
-    const survivors: Array<number> = []
-    forEachObject(next.value, (value) => {
-      claimed.add(certainOriginOf(value))
-      if (originals.has(value)) survivors.push(originals.get(value)!.index)
-    })
+    forEachObject(next.value, (value) => claimed.add(certainOriginOf(value)))
     const heirs = new Set<Origin | undefined>()
     let hasStranger = false
 
     const build = (shape: Shape, { json, value }: Encoded, guess?: Origin, isSure = true) => {
       if (!hasFields(json) || shape._tag === "Any") return json
       const certain = certainOriginOf(value)
-      const isHeir = guess && !claimed.has(guess) && isSameMember(shape, guess.json, json)
+      const isHeir = guess && !claimed.has(guess) && isSameEntity(shape, guess.json, json)
       const origin = certain ?? (isHeir ? guess : undefined)
       const isKnown = certain !== undefined || (isSure && origin !== undefined)
       if (isKnown) heirs.add(origin)
@@ -116,30 +145,31 @@ export function of(shape: Shape, text: string, current: Encoded): Origins {
     }
     const text = JSON.stringify(build(shape, next, root))
     const hasOrphan = origins.some((origin) => origin.unknown.length > 0 && !heirs.has(origin))
-    return { text, isInDoubt: hasOrphan && hasStranger, survivors: survivors.join() }
+    return { text, isInDoubt: hasOrphan && hasStranger }
   }
 
   return {
     merge,
-    mark: () => {
+    trace: () => {
+      const copied: Array<number> = []
       for (const [value, origin] of originals) {
         // An object with nothing to inherit may be a shared constant, such as `Option.none()`.
         if (!Predicate.isObject(value) || origin.unknown.length + origin.children.size === 0)
           continue
         const get = () => {
-          origin.isCopied = Object.getPrototypeOf(value) !== Object.prototype
+          if (Object.getPrototypeOf(value) !== Object.prototype) copied.push(origin.index)
           return origin.index
         }
         Reflect.defineProperty(value, originKey, { get, enumerable: true, configurable: true })
       }
-    },
-    unmark: (result) => {
-      for (const value of originals.keys()) Reflect.deleteProperty(value as object, originKey)
-      forEachObject(result, (value) => {
-        if (!Object.hasOwn(value, originKey)) return
-        copies.set(value, origins[Reflect.get(value, originKey)]!)
-        Reflect.deleteProperty(value, originKey)
-      })
+      return (result) => {
+        for (const value of originals.keys()) Reflect.deleteProperty(value as object, originKey)
+        const found = new Map<unknown, number>()
+        forEachObject(result, (value) => {
+          if (Object.hasOwn(value, originKey)) found.set(value, Reflect.get(value, originKey))
+        })
+        return { result, copies: found, copied, survivors: survivorsIn(result) }
+      }
     }
   }
 }
@@ -157,9 +187,32 @@ const contentOf = (value: unknown): unknown =>
 /** Returns the parts of a value under the names that they have in its JSON, as far as the two are alike. */
 function partsOf({ json, value: wrapped }: Encoded): Readonly<Fields> {
   const value = contentOf(wrapped)
-  if (!Array.isArray(json)) return hasFields(value) ? value : {}
+  if (!Array.isArray(json)) return hasFields(value) ? renamedLike(json, value) : {}
   const items = Predicate.isIterable(value) ? [...value] : []
   return items.length === json.length ? { ...(items as object) } : {}
+}
+
+/** A schema can rename fields. This pairs names that differ only in style, and then a last one. */
+function renamedLike(json: unknown, value: Fields): Fields {
+  const lonelyOf = (one: Fields, other: Fields) =>
+    Object.keys(one).filter((name) => hasFields(one[name]) && !(name in other))
+  const names = hasFields(json) ? lonelyOf(json, value) : []
+  if (names.length === 0) return value
+  const plainOf = (name: string) => name.toLowerCase().replaceAll(/[-_]/g, "")
+  const others = new Map(
+    lonelyOf(value, json as Fields).map((name) => [plainOf(name), value[name]])
+  )
+  const parts = new Map(names.map((name) => [name, others.get(plainOf(name))]))
+  for (const name of names) others.delete(plainOf(name))
+  const [last, ...more] = names.filter((name) => parts.get(name) === undefined)
+  if (last !== undefined && more.length === 0 && others.size === 1)
+    parts.set(last, [...others.values()][0])
+  return { ...Object.fromEntries(Object.entries(value)), ...Object.fromEntries(parts) }
+}
+
+function childrenOf(value: Fields): ReadonlyArray<unknown> {
+  if (Redacted.isRedacted(value)) return [contentOf(value)]
+  return Predicate.isIterable(value) ? [...value] : Object.values(value)
 }
 
 /** Visits each object within a value once. */
@@ -168,14 +221,17 @@ function forEachObject(root: unknown, visit: (value: object) => void): void {
   for (const value of values) {
     if (!hasFields(value) || ArrayBuffer.isView(value)) continue
     visit(value)
-    const parts = Predicate.isIterable(value) ? value : Object.values(value)
-    for (const part of Redacted.isRedacted(value) ? [contentOf(value)] : parts) {
-      if (hasFields(part)) values.add(part)
-    }
+    for (const part of childrenOf(value)) if (hasFields(part)) values.add(part)
   }
 }
 
-function isSameMember(shape: Shape, before: Fields, after: Fields): boolean {
+function isSameEntity(shape: Shape, before: Fields, after: Fields): boolean {
+  if (
+    before.id !== undefined &&
+    after.id !== undefined &&
+    contentKeyOf(before.id) !== contentKeyOf(after.id)
+  )
+    return false
   const members = JsonShape.membersFor(shape, before)
   return JsonShape.membersFor(shape, after).some((member) => members.includes(member))
 }

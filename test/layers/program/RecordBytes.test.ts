@@ -110,3 +110,32 @@ it.effect("a union within a map or a secret stores the fields of a later member"
     expect(Redacted.value(yield* secrets.upsert("s", () => Redacted.make(admin)))).toEqual(admin)
   }).pipe(Effect.provide(quietNode()))
 )
+
+it.effect("a record of Schema.Any refuses a container that it would store as `{}`", () =>
+  Effect.gen(function* () {
+    const value = Schema.Struct({ bag: Schema.Record(Schema.String, Schema.Any) })
+    const view = yield* KvValues.make({ prefix: "a/", value })
+    for (const name of ["Redacted", "Map", "Set", "Date"]) {
+      const refusal = yield* Effect.flip(view.put("a", { bag: lossy[name] as never }))
+      expect(`${refusal}`).toContain(`contain ${name} where`)
+    }
+  }).pipe(Effect.provide(quietNode()))
+)
+
+it.effect("a class without fields is stored, and a stray field costs a union no other field", () =>
+  Effect.gen(function* () {
+    class Empty extends Schema.Class<Empty>("Empty")({}) {}
+    const V1 = Schema.Struct({ mark: Empty })
+    const V2 = Schema.Struct({ ...V1.fields, since: Schema.Date })
+    const view = yield* KvValues.make({ prefix: "a/", value: Schema.Union([V1, V2]) })
+    const record = { mark: new Empty({}), since: new Date(0) }
+    yield* view.put("a", record)
+    expect(yield* view.get("a")).toStrictEqual(record)
+
+    const Old = Schema.Struct({ name: Schema.String })
+    const New = Schema.Struct({ ...Old.fields, since: Schema.Date })
+    const users = yield* KvValues.make({ prefix: "b/", value: Schema.Union([Old, New]) })
+    yield* users.put("a", { name: "Ada", since: record.since, stray: 1 } as typeof New.Type)
+    expect(yield* users.get("a")).toStrictEqual({ name: "Ada", since: record.since })
+  }).pipe(Effect.provide(quietNode()))
+)

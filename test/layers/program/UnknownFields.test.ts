@@ -1,4 +1,5 @@
 /** `modify` keeps each stored field that the schema does not know, with the object that it belongs to. */
+import { isDeepStrictEqual } from "node:util"
 import { describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Equal from "effect/Equal"
@@ -309,3 +310,48 @@ describe("in a union", () => {
     ({ sku }) => ({ sku })
   )
 })
+
+describe("a change that compares objects stores its own result", () => {
+  const Items = Schema.Array(Item)
+  const isA = (each: Item) => isDeepStrictEqual(each, item("a"))
+  check("if it removes one", Items, [[a, b], [item("b", 2)]], (items) =>
+    items.filter((each) => !isA(each)).map(more)
+  )
+  check(
+    "if it changes one",
+    Items,
+    [
+      [a, b],
+      [stored("a", 2), b]
+    ],
+    (items) => items.map((each) => (isA(each) ? more(each) : { ...each }))
+  )
+  check(
+    "if it relies on finding one",
+    Items,
+    [
+      [a, b],
+      [item("a", 2), b]
+    ],
+    (items) => items.with(0, more(items.find(isA)!))
+  )
+})
+
+check(
+  "an object with another `id` inherits nothing",
+  Schema.Struct({ owner: Schema.Struct({ id: Schema.Int }) }),
+  [{ owner: { id: 1, isAdmin: true } }, { owner: { id: 2 } }],
+  () => ({ owner: { id: 2 } })
+)
+
+check(
+  "the elements of renamed arrays keep their fields",
+  Schema.Struct({ lineItems: Schema.Array(Item), gifts: Schema.Array(Item) }).pipe(
+    Schema.encodeKeys({ lineItems: "line_items", gifts: "free" })
+  ),
+  [
+    { line_items: [a], free: [b] },
+    { line_items: [stored("a", 2)], free: [stored("b", 2)] }
+  ],
+  (order) => ({ gifts: order.gifts.map(more), lineItems: order.lineItems.map(more) })
+)
