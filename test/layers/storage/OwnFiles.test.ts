@@ -145,6 +145,21 @@ describe("an existing store", () => {
       }
     })
   )
+
+  it.live("can use its cache again after emptying one that was a link, or had a stray file", () =>
+    Effect.gen(function* () {
+      const [directory, elsewhere] = [yield* fresh, yield* fresh]
+      const cache = DatabaseCache.pathIn(directory)
+      fs.symlinkSync(elsewhere, cache)
+      for (let round = 0; round < 2; round++) {
+        yield* start(cache)
+        write(cache, ["log/data.mdb~"])
+        yield* DatabaseCache.empty(directory)
+      }
+      yield* start(cache)
+      expect(fs.readdirSync(directory)).toEqual(["database-cache"])
+    })
+  )
 })
 
 describe("a command", () => {
