@@ -135,6 +135,21 @@ describe.each([
     expect(await other.getText("inner")).toBe("")
   })
 
+  it("takes no further writes if the function of a lock calls it", async () => {
+    const [client] = await start()
+    const [begun, value] = [Promise.withResolvers<void>(), Promise.withResolvers<string>()]
+    const slow = client.modify("slow", () => value.promise)
+    const holding = client.withLock("job", async () => {
+      const closed = client.close()
+      begun.resolve()
+      await closed
+    })
+    await Promise.all([begun.promise, tagOf(holding)])
+    expect(await tagOf(client.put("late", ""))).toBe("NotLeader")
+    value.resolve("")
+    await slow
+  })
+
   it("waits inside the function of another client's modify", async () => {
     const [client, next] = await start()
     await using other = await open({ memory: true })
