@@ -28,6 +28,8 @@ export interface Options {
   readonly overwrite: boolean
   readonly dryRun: boolean
   readonly otherCluster: boolean
+  /** True if an error names the flags of the command, instead of the options of the library. */
+  readonly isOfCommand?: boolean
   readonly authentication: SnapshotReading.Authentication
   /** Receives the differences of a page whose writes are interrupted, because the stream has then ended. */
   readonly reportLast?: Report
@@ -54,10 +56,11 @@ export type Failure = Effect.Error<ReturnType<typeof restore>>
 export class KeysNotSelected extends ReadableError.Tagged("KeysNotSelected")<{
   /** The doubtful bound, if there is one. */
   readonly doubt?: Span.Doubt | undefined
+  readonly isOfCommand?: boolean | undefined
 }> {
   override get message(): string {
     if (this.doubt !== undefined)
-      return `nothing was restored, because ${Span.adviceOf(this.doubt, true)}`
+      return `nothing was restored, because ${Span.adviceOf(this.doubt, this.isOfCommand === true)}`
     return "nothing was restored. Pass a key, or a range with --prefix, --from or --until. To restore every key, pass --all (in a program, `all: true`)"
   }
 }
@@ -137,7 +140,7 @@ const restore = Effect.fnUntraced(function* (options: Options, report: Report) {
   return counts as KeyDifference.Counts
 })
 
-const spanOf = Effect.fnUntraced(function* ({ dryRun, keys }: Options) {
+const spanOf = Effect.fnUntraced(function* ({ dryRun, isOfCommand, keys }: Options) {
   if ("key" in keys) {
     const refusal = Txn.keyRefusalOf(keys.key)
     return refusal === undefined ? Span.only(keys.key) : yield* refusal
@@ -145,7 +148,7 @@ const spanOf = Effect.fnUntraced(function* ({ dryRun, keys }: Options) {
   const doubt = Span.doubtOf(keys)
   // In a read, an empty bound means every key.
   if (dryRun ? doubt?.problem === "outside" : doubt || !(keys.all || Span.isNamed(keys)))
-    return yield* new KeysNotSelected({ doubt })
+    return yield* new KeysNotSelected({ doubt, isOfCommand })
   return Span.of(keys)
 })
 

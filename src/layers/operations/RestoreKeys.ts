@@ -103,10 +103,11 @@ function selectionOf(keys: Options["keys"]): KvRestore.Selection {
   // A bound that is `undefined` usually comes from an unset variable, so it counts as empty.
   const boundOf = (name: string, what: ByteArguments.Argument) =>
     name in fields ? ByteArguments.of(fields[name] ?? "", what) : undefined
+  const all = switchOf(fields, "all")
   return {
-    prefix: boundOf("prefix", "prefix"),
+    prefix: all && fields.prefix === "" ? undefined : boundOf("prefix", "prefix"),
     from: boundOf("from", "bound `from`"),
     until: boundOf("until", "bound `until`"),
-    all: switchOf(fields, "all")
+    all
   }
 }

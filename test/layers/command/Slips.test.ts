@@ -50,8 +50,10 @@ it.live("`access add` warns if its prefix is empty or also opens its neighbours"
 it.live("`kv put` replaces no value with an empty pipe, or with a lone line end", () =>
   Effect.gen(function* () {
     const sealog = yield* commandOfNode
+    const blank = join(yield* temporaryDirectory, "blank")
+    writeFileSync(blank, "\n")
     yield* sealog("kv put k secret")
-    for (const line of ["k -", "-- k -", "k --file -", "k --file /dev/stdin", "k --file /dev/null"])
+    for (const line of ["k -", "-- k -", "k --file -", "k --file /dev/stdin", `k --file ${blank}`])
       for (const input of ["", "\n", "\r\n"])
         expect((yield* sealog(`kv put ${line}`, input, 1)).stderr).toContain('pass "" as VALUE')
     expect((yield* sealog("kv get k --raw")).stdout).toBe("secret")
@@ -67,6 +69,7 @@ it.live("`kv put` stores an empty argument or file, and reads stdin for every `-
       ["-- k -", "secret", "secret"],
       [`k --file ${empty}`, "", ""],
       ["k -- -", "other", "other"],
+      ["k --file /dev/null", "", ""],
       ["k -- -x", "", "-x"],
       ['k ""', "", ""],
       ["k -", "-", "-"],

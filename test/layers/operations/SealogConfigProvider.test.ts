@@ -152,7 +152,7 @@ it.live(
           Config.schema(Schema.Struct({ IDS: Schema.Array(Schema.String) }))
         ])
         const settings = yield* WholePrefix.read(yield* KvStore, Buffer.from(prefix))
-        const { env } = yield* Effect.fromResult(
+        const env = yield* Effect.fromResult(
           Variables.of(settings, { prefix, env: {}, override: false, allow: [] })
         )
         expect(yield* config.parse(yield* SealogConfigProvider.make({ prefix }))).toEqual(

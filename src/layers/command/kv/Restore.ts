@@ -73,6 +73,7 @@ export const command = Command.make(
       ...options,
       input,
       keys,
+      isOfCommand: true,
       authentication: options,
       reportLast
     }).pipe(
