@@ -22,7 +22,10 @@ const flagPattern = /(?<![\w-])--[a-z][a-z\d]*(-[a-z\d]+)*(?![\w-])/g
 const builtInFlags = ["--help", "--version", "--completions", "--log-level"]
 const commands = commandsAt([]).map(({ flags, path, subcommands }) => ({
   name: path.slice(1).join(" "),
-  flags: [...builtInFlags, ...flags.map(({ name }) => `--${name}`)],
+  flags: [
+    ...builtInFlags,
+    ...flags.flatMap(({ name, negation = name }) => [`--${name}`, `--${negation}`])
+  ],
   isGroup: subcommands.length > 0
 }))
 

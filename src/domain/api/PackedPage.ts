@@ -21,7 +21,7 @@ export function pack(page: Page, withExpiry = false): Page {
   return { ...page, entries: [], packed }
 }
 
-/** Accepts both forms of a page, and returns `undefined` for malformed bytes. Entries are views of the page. */
+/** Accepts both forms of a page, and returns `undefined` for malformed bytes. It copies nothing. */
 export function unpack({ packed, ...page }: Page, withExpiry = false): Page | undefined {
   if (packed === undefined) return page
   const result = Result.getOrUndefined(KvResult.decode(packed))

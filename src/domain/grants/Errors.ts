@@ -22,7 +22,7 @@ const denials = {
   lease: ({ missing, name }: Denial) =>
     missing === undefined
       ? `the lease does not belong to ${name}; create a new lease with this access file, and use the new lease instead`
-      : "the key was not changed, because it has the lease of another client; to change the key and make it permanent, pass `keepExpiry: false`",
+      : "the key was not changed, because it has the lease of another client; to change the key and make it permanent, pass `keepExpiry: false`, or replace the value with a put",
   members: () =>
     "only members of the cluster may send this request; send it from a program that runs an embedded Sealog node",
   operator: () =>

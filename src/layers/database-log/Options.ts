@@ -45,8 +45,8 @@ export const defaultTablePrefix = "sealog"
 const connectionsMax = 1_000
 
 /**
- * Validates the options. Most unknown options only cause a warning, because a program may keep its own options
- * in the same object.
+ * Validates the options. Most unknown options only cause a warning, because a program may keep its own
+ * options in the same object.
  */
 export const check = Effect.fnUntraced(function* ({
   answerWithin = "5 seconds",

@@ -145,7 +145,7 @@ function ofUnkeptTxn(done: TxnDone): TxnDone {
   return done.results.every(isOwn) ? done : ofTxn(done)
 }
 
-const ofChangeSet = ({ changes, revision }: ChangeSet): ChangeSet => ({
+export const ofChangeSet = ({ changes, revision }: ChangeSet): ChangeSet => ({
   revision,
   changes: changes.map(ofChange)
 })

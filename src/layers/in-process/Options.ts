@@ -4,7 +4,7 @@
  */
 import * as Effect from "effect/Effect"
 import type { ConnectOptions } from "../client/PromiseClient.ts"
-import { isAbsent } from "../decorators/OptionArguments.ts"
+import { isAbsent, isGiven, misspeltOf } from "../decorators/OptionArguments.ts"
 import { OptionInvalid } from "../node/OptionInvalid.ts"
 
 /** The options of `open`. Pass `memory`, or else `directory` with `kekFile`, `kekCommand` or `plaintext`. */
@@ -41,7 +41,7 @@ export const check = Effect.fnUntraced(function* (
 ): Effect.fn.Return<void, OptionInvalid> {
   // Each process would found a store of its own.
   for (const name of ["bootstrap", "join"]) {
-    if (isAbsent(Reflect.get(options, name))) continue
+    if (!isGiven(Reflect.get(options, name)) && !misspeltOf(options, "bootstrap")) continue
     const advice = "For a cluster, use connect, or a layer of Member"
     return yield* invalid(name, `omitted, because open starts a single node. ${advice}`)
   }

@@ -60,11 +60,15 @@ function guarded(store: KvStore["Service"], prefixes: ReadonlyArray<Buffer>): Kv
     }),
     together: together && {
       ...together,
-      writeAll: (writes, judge) =>
-        together.writeAll(writes, () => {
-          const accessRefusalOf = judge?.()
-          return (write) => accessRefusalOf?.(write) ?? refusalOf(keysOf(write))
-        })
+      writeAll: (writes, judge, withExpiry) =>
+        together.writeAll(
+          writes,
+          () => {
+            const accessRefusalOf = judge?.()
+            return (write) => accessRefusalOf?.(write) ?? refusalOf(keysOf(write))
+          },
+          withExpiry
+        )
     }
   }
 }

@@ -13,7 +13,7 @@ import type { SettingRefused } from "../../domain/SettingRefused.ts"
 import * as NodeEvent from "../../domain/telemetry/NodeEvent.ts"
 import { KekProvider } from "../../services/encryption/KekProvider.ts"
 import type { NodeConfig, NodeSettingsInput } from "../../services/node/NodeConfig.ts"
-import { isAbsent, misspeltOf } from "../decorators/OptionArguments.ts"
+import { isAbsent, isGiven, misspeltOf } from "../decorators/OptionArguments.ts"
 import * as NodeGlobals from "../runtime/NodeGlobals.ts"
 import * as NodeConfigLive from "./NodeConfigLive.ts"
 import * as NodeParts from "./NodeParts.ts"
@@ -41,7 +41,7 @@ const memberNames = [
 
 /** Refuses the options with which a program expects a cluster. Each process would found its own store. */
 const requireAlone = (options: object): Effect.Effect<void, SettingRefused> => {
-  const name = ["bootstrap", "join"].find((name) => !isAbsent(Reflect.get(options, name)))
+  const name = ["bootstrap", "join"].find((name) => isGiven(Reflect.get(options, name)))
   const expected = "omitted, because this node runs alone. For a cluster, use a layer of Member"
   return name === undefined ? Effect.void : Effect.fail(invalid(name, expected))
 }
@@ -112,8 +112,8 @@ export const check = Effect.fnUntraced(function* (options: Options) {
   if (!NodeEvent.routineLevels.includes(options.routineLogLevel ?? "Debug")) {
     return yield* invalid("routineLogLevel", '"Debug" or "Info"')
   }
-  // Without one of these, the node would found a store of its own, or protect less than it should.
-  const misspelt = misspeltOf(options, "bootstrap", "join", "logAccess", "sealing")
+  // Without one of these, the node would found a store of its own, or keep no access log.
+  const misspelt = misspeltOf(options, "bootstrap", "logAccess")
   if (misspelt !== undefined) return yield* invalid(misspelt, `spelt "${misspelt}"`)
   const unknownNames = Object.keys(options).filter((name) => !names.has(name))
   if (unknownNames.length === 0) return

@@ -138,7 +138,9 @@ export const make = Effect.fnUntraced(function* <S extends Expiring>({
   const join = yield* makeBatches(
     (key, batch: ReadonlyArray<Call<S>>) =>
       Effect.flatMap(
-        Effect.fromResult(keys.encode(isStorable(key) ? key : digestOf(key))),
+        Effect.fromResult(
+          keys.encode(isStorable(key) || typeof key !== "string" ? key : digestOf(key))
+        ),
         (bytes) => Effect.andThen(Deferred.succeed(firstKey, bytes), commit(bytes, batch))
       ),
     restMillisMax

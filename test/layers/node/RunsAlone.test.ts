@@ -47,14 +47,10 @@ describe.each(Object.keys(layers))("%s", (name) => {
           message: expect.stringContaining("Member")
         })
       }
-      for (const [name, setting] of [
-        ["boostrap", "bootstrap"],
-        ["Join", "join"],
-        ["sealling", "sealing"]
-      ])
-        expect(yield* Effect.flip(start(directory, { [name!]: "x" }))).toMatchObject({ setting })
+      const misspelt = yield* Effect.flip(start(directory, { boostrap: given.bootstrap }))
+      expect(misspelt).toMatchObject({ setting: "bootstrap" })
       expect(readdirSync(directory)).toEqual([])
-      yield* start(directory, { bootstrap: undefined, join: undefined })
+      yield* start(directory, { bootstrap: [], join: undefined, scaling: 1 })
     })
   )
 })

@@ -1,5 +1,6 @@
 /** `modify` keeps a key's deadline or lease, and a conflict costs it no further read (SPEC §7). */
 import { expect, it } from "@effect/vitest"
+import * as Clock from "effect/Clock"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
@@ -75,7 +76,8 @@ it.effect.each(["leader", "follower", "client of a follower"])(
 it.live("a contended `modify` gets each lifetime over a socket too", () =>
   Effect.gen(function* () {
     const { address } = yield* servedNode
-    yield* Effect.flatMap(granted, (lease) => keepsLastLifetime(lease, Date.now() + hour)).pipe(
+    const expiresAt = (yield* Clock.currentTimeMillis) + hour
+    yield* Effect.flatMap(granted, (lease) => keepsLastLifetime(lease, expiresAt)).pipe(
       Effect.provide(SealogClient.layer({ endpoints: [address] }))
     )
   })

@@ -112,7 +112,7 @@ it.effect(
 )
 
 it.effect(
-  "the rate limiter fails with RateLimitStoreError for an invalid token count or stored value, and keeps the key out of the error",
+  "the rate limiter fails with RateLimitStoreError for an invalid key, token count or stored value, and keeps the key out of the error",
   () =>
     Effect.gen(function* () {
       const { keysUnder, programAt, store } = yield* setUp
@@ -120,6 +120,7 @@ it.effect(
       yield* store.put(text("rate-limiter/window/secret"), text("secret"))
       const calls = [
         [{ key: "secret" }, "Malformed"],
+        [{ key: 7 as never }, "SchemaError"],
         [{ key: "secret 2", tokens: Number.NaN }, "RangeError"]
       ] as const
       for (const [call, name] of calls) {
