@@ -83,7 +83,7 @@ it.live("a new file gets a wait and every address of its creator, but only on a 
     }
     const ofDisk = yield* add("disk", "--access", path, "--endpoint", onDisk)
     expect(ofDisk).not.toHaveProperty("waitSeconds")
-    const atSocket = yield* add("socket", "--access", path, "--endpoint", `${socket},${onDisk}`)
+    const atSocket = yield* add("socket", "--endpoint", `${socket},${onDisk}`)
     for (const file of [ofDisk, atSocket]) expect(file.endpoints).not.toContain(balancer.address)
   })
 )

@@ -1,4 +1,4 @@
-/** How commands reach a node, and what they say of an access file that has no effect there. */
+/** How commands reach a node, and which cluster they choose if an access file and a SOCKET disagree. */
 import { join } from "node:path"
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
@@ -72,7 +72,7 @@ describe("a `sealog` command", () => {
 
 describe("a command with an access file", () => {
   it.live(
-    "warns on stderr that the file is ignored at a node's Unix socket, and runs with full access",
+    "and a node's SOCKET obeys the one that was typed, and refuses if both or neither were",
     () =>
       Effect.gen(function* () {
         const directory = yield* Process.temporaryDirectory
@@ -87,21 +87,18 @@ describe("a command with an access file", () => {
         assert.deepStrictEqual([added.code, added.stderr], [0, ""])
 
         const put = ["kv", "put", "k", "v", "--json"]
-        const warning = `sealog: the access file ${reader} is ignored, because the socket ${socket} gives every client full access; to use the access file, pass --endpoint with the HOST:PORT of a node\n`
-        const byFlag = yield* Process.sealog(...put, "--access", reader, ...atSocket)
-        assert.deepStrictEqual([byFlag.stderr, Process.json(byFlag)], [warning, { revision: 1 }])
         const environment = { SEALOG_ACCESS: reader, SEALOG_ENDPOINT: socket }
-        const byVariable = yield* CommandInProcess.run(put, { environment })
-        assert.deepStrictEqual(
-          [byVariable.stderr, Process.json(byVariable)],
-          [warning, { revision: 2 }]
-        )
-
-        const withFile = yield* Process.sealog(...put, "--access", reader)
-        Process.assertRefused(
-          withFile,
-          /access denied for reader: this request requires the role write/
-        )
+        const run = (...flags: ReadonlyArray<string>) =>
+          CommandInProcess.run([...put, ...flags], { environment })
+        for (const flags of [["--access", reader], [`--access=${reader}`]])
+          Process.assertRefused(yield* run(...flags), /denied for reader: .* the role write/)
+        Process.assertRefused(yield* run(), /unset SEALOG_ACCESS or SEALOG_ENDPOINT/)
+        for (const endpoint of [socket, `${address},${socket}`]) {
+          const both = yield* run("--access", reader, "--endpoint", endpoint)
+          Process.assertRefused(both, /omit --access.*SocketAndAccess/)
+        }
+        const bySocket = yield* run(...atSocket)
+        assert.deepStrictEqual([bySocket.stderr, Process.json(bySocket)], ["", { revision: 1 }])
       })
   )
 
