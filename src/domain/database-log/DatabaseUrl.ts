@@ -1,5 +1,6 @@
 /**
  * Reads a PostgreSQL URL as `psql` does. But by default, a remote host gets verified TLS, and a local none.
+ * And a URL that names an authority never connects without verifying it.
  *
  * A problem never quotes the URL, because a character that was not percent-encoded can move a password into
  * any of its parts. Proof: `test/domain/database-log/DatabaseUrl.test.ts`.
@@ -27,8 +28,6 @@ export interface DatabaseUrl {
   readonly options: string | undefined
   /** The ways to connect, in the order in which to try them. `undefined` is without TLS. */
   readonly ways: readonly [Tls | undefined, ...ReadonlyArray<Tls | undefined>]
-  /** Set if the URL names an authority that may not be used. The end of a sentence, with the remedy. */
-  readonly warning: string | undefined
 }
 
 type Parameters = ReadonlyMap<string, string>
@@ -39,8 +38,11 @@ const form =
 const malformed =
   "it must be a URL with one host, such as postgres://USER@HOST:5432/DATABASE. Percent-encode special characters in a password, or pass it with --database-password-file"
 
-/** A failure is the end of a sentence that says what to change. */
-export function parse(text: string): Result.Result<DatabaseUrl, string> {
+/**
+ * A failure is the end of a sentence that says what to change. `defaultAuthority` is `PGSSLROOTCERT`. It may
+ * be meant for another database, so it counts only if the URL's TLS would verify nothing.
+ */
+export function parse(text: string, defaultAuthority?: string): Result.Result<DatabaseUrl, string> {
   const parameters = parametersOf(text.trim())
   if (parameters === undefined) return Result.fail(malformed)
   const host = parameters.get("host") ?? "localhost"
@@ -52,7 +54,7 @@ export function parse(text: string): Result.Result<DatabaseUrl, string> {
     if (value === undefined || accepts?.test(value) === true) continue
     return Result.fail(`Sealog cannot meet its parameter \`${name}\`; ${advice ?? "remove it"}`)
   }
-  return Result.map(waysOf(host, parameters), (ways) => ({
+  return Result.map(waysOf(host, parameters, defaultAuthority), (ways) => ({
     host,
     port,
     user: parameters.get("user"),
@@ -60,8 +62,7 @@ export function parse(text: string): Result.Result<DatabaseUrl, string> {
     database: parameters.get("dbname"),
     applicationName: parameters.get("application_name"),
     options: parameters.get("options"),
-    ways,
-    warning: warningOf(parameters, ways)
+    ways
   }))
 }
 
@@ -126,51 +127,53 @@ const joinAdvice = "join its parameters with `&`"
 
 const modes = ["disable", "allow", "prefer", "require", "verify-ca", "verify-full"]
 
-function waysOf(host: string, parameters: Parameters): Result.Result<DatabaseUrl["ways"], string> {
-  const rootCertificate = parameters.get("sslrootcert")
-  const isSystem = rootCertificate === "system"
-  const isTlsMeant = ["ssl", "sslrootcert", "sslcert"].some((name) => parameters.has(name))
+/** `sslrootcert`, its misspellings, and its names in other clients. */
+const authorityNames =
+  "(ssl|tls)?[_.-]?(root|ca|root[_-]?ca)[_-]?(cert|crt|certificate)?[_-]?(file|path)?"
+const authorityName = new RegExp(`^${authorityNames}$`, "i")
+const strayAuthority = new RegExp(`[?&;,\\s](${authorityNames}|sslcert)=`, "i")
+
+/** Prisma takes the authority from `sslcert`. A client's certificate would come with a key. */
+const authorityOf = (parameters: Parameters): string | undefined =>
+  parameters.get("sslrootcert") ??
+  [...parameters].find(([name]) => authorityName.test(name))?.[1] ??
+  (parameters.has("sslkey") ? undefined : parameters.get("sslcert"))
+
+function waysOf(
+  host: string,
+  parameters: Parameters,
+  defaultAuthority: string | undefined
+): Result.Result<DatabaseUrl["ways"], string> {
+  if ([...parameters].some(([name, value]) => name !== "password" && strayAuthority.test(value))) {
+    return Result.fail(`it has an authority inside another part; after one \`?\`, ${joinAdvice}`)
+  }
+  const named = authorityOf(parameters)
+  const isTlsMeant = named !== undefined || parameters.has("ssl") || parameters.has("sslcert")
   const isPlain = Endpoint.isLoopback({ host, port: 0 }) && !isTlsMeant
   const mode = parameters.get("sslmode") ?? (isPlain ? "disable" : "verify-full")
   if (mode.includes("?")) return Result.fail(`it has a second \`?\`; ${joinAdvice}`)
   if (!modes.includes(mode)) return Result.fail(`\`sslmode\` must be one of ${modes.join(", ")}`)
-  if (isSystem && mode !== "verify-full") {
+  if (named === "system" && mode !== "verify-full") {
     return Result.fail("`sslrootcert=system` needs sslmode=verify-full")
   }
-  if (mode === "disable" || host.startsWith("/")) return Result.succeed([undefined])
-  const authorityFile = isSystem ? undefined : rootCertificate
+  if (mode === "disable" || host.startsWith("/")) {
+    return named === undefined
+      ? Result.succeed([undefined])
+      : Result.fail(
+          "it names an authority, but sslmode=disable and a Unix socket verify nothing; use a TCP host with sslmode=verify-full, or remove the authority"
+        )
+  }
+  const mustVerify = mode.startsWith("verify")
+  const authority = named ?? (mustVerify ? "system" : defaultAuthority || undefined)
   // Anyone can get a certificate from a public authority, so that alone proves nothing.
-  const verifiesName = mode === "verify-full" || (mode === "verify-ca" && !authorityFile)
+  const verifiesName = mode === "verify-full" || authority === "system"
   const tls: Tls = {
-    verifies: verifiesName ? "name" : authorityFile ? "authority" : "nothing",
-    authorityFile,
-    certificateFile: parameters.get("sslcert"),
+    verifies: verifiesName ? "name" : authority ? "authority" : "nothing",
+    authorityFile: authority === "system" ? undefined : authority,
+    certificateFile: parameters.has("sslkey") ? parameters.get("sslcert") : undefined,
     keyFile: parameters.get("sslkey"),
     minVersion: parameters.get("ssl_min_protocol_version") === "TLSv1.3" ? "TLSv1.3" : undefined
   }
-  if (mode === "allow") return Result.succeed([undefined, tls])
-  return Result.succeed(mode === "prefer" ? [tls, undefined] : [tls])
-}
-
-/** `sslrootcert`, its misspellings, and its names in other clients. */
-const authorityName =
-  /^(ssl|tls)?[_.-]?(root|ca|root[_-]?ca)[_-]?(cert|crt|certificate)?[_-]?(file)?$/i
-
-function warningOf(parameters: Parameters, ways: DatabaseUrl["ways"]): string | undefined {
-  if (
-    [...parameters].some(([name, value]) => name !== "password" && /\?sslrootcert=/i.test(value))
-  ) {
-    return `has sslrootcert after a second \`?\`, so that authority verifies nothing; ${joinAdvice}`
-  }
-  if (ways.every((tls) => tls !== undefined && tls.verifies !== "nothing")) return undefined
-  if (parameters.has("sslrootcert")) {
-    return "has sslrootcert, but can connect without TLS, and then verifies nothing; use a TCP host with sslmode=verify-full, or remove sslrootcert"
-  }
-  // Prisma takes the authority from `sslcert`. A client's certificate would come with a key.
-  const isMisnamed =
-    (parameters.has("sslcert") && !parameters.has("sslkey")) ||
-    [...parameters.keys()].some((name) => authorityName.test(name))
-  return isMisnamed
-    ? "names a certificate, but does not verify the server; pass the server's authority as sslrootcert, with sslmode=verify-full"
-    : undefined
+  if (authority !== undefined || mode === "require") return Result.succeed([tls])
+  return Result.succeed(mode === "allow" ? [undefined, tls] : [tls, undefined])
 }

@@ -47,27 +47,44 @@ describe("a database URL", () => {
     expect(ways.map((tls) => tls?.verifies ?? "plain").join(" ")).toBe(expected)
   })
 
-  it.each([
-    ["sslmode=require&pgbouncer=true?sslrootcert=ca", "with `&`"],
-    ["application_name=a?sslrootcert=ca", "with `&`"],
-    ["sslmode=require&sslcert=ca", "as sslrootcert"],
-    ["sslmode=require&sslRootCert=ca", "as sslrootcert"],
-    ["sslmode=require&ssl-ca=ca", "as sslrootcert"],
-    ["sslmode=disable&sslrootcert=ca", "sslmode=verify-full"],
-    ["sslmode=allow&sslrootcert=ca", "sslmode=verify-full"],
-    ["sslmode=prefer&sslrootcert=ca", "sslmode=verify-full"]
-  ])("is accepted with a warning about its unused authority: %s", (query, remedy) => {
-    expect(parse(`postgres://db/d?${query}`).warning).toContain(remedy)
-  })
+  const waysOf = (query: string, defaultAuthority?: string) =>
+    Result.getOrThrow(DatabaseUrl.parse(`postgres://localhost/d?${query}`, defaultAuthority))
+      .ways.map((tls) => (tls ? `${tls.verifies} ${tls.authorityFile}` : "plain"))
+      .join()
 
   it.each([
-    "sslmode=disable",
-    "sslmode=require",
-    "sslmode=require&sslcert=own&sslkey=key",
-    "sslmode=require&sslrootcert=ca",
-    "sslrootcert=system"
-  ])("gets no warning with %s", (query) => {
-    expect(parse(`postgres://db/d?${query}`).warning).toBeUndefined()
+    "sslrootcert",
+    "sslRootCert",
+    "ssl-ca",
+    "ssl_ca_path",
+    "tlsCAFile",
+    "cacert",
+    "sslcert"
+  ])("verifies the authority in %s on every way, or is refused", (name) => {
+    for (const mode of ["allow", "prefer", "require", "verify-ca"])
+      expect(waysOf(`sslmode=${mode}&${name}=ca`)).toBe("authority ca")
+    for (const mode of ["", "sslmode=verify-full&"])
+      expect(waysOf(`${mode}${name}=ca`)).toBe("name ca")
+    for (const plain of ["sslmode=disable", "host=/run"])
+      expect(problemOf(`postgres://db/d?${plain}&${name}=ca`)).toContain("names an authority")
+    for (const before of ["?sslmode=require&a=b?", "?sslmode=require&application_name=a;", "&"])
+      expect(problemOf(`postgres://db/d${before}${name}=ca`)).toContain("with `&`")
+  })
+
+  it("takes neither a client's certificate nor a password for an authority", () => {
+    expect(waysOf("sslmode=require&sslcert=own&sslkey=key")).toBe("nothing undefined")
+    expect(waysOf("sslcert=own&sslrootcert=ca")).toBe("name ca")
+    expect(waysOf("password=a?ca=b")).toBe("plain")
+  })
+
+  it("verifies the authority of PGSSLROOTCERT if its TLS would verify nothing", () => {
+    for (const mode of ["allow", "prefer", "require"])
+      expect(waysOf(`sslmode=${mode}`, "other")).toBe("authority other")
+    expect(waysOf("sslmode=require", "system")).toBe("name undefined")
+    expect(waysOf("sslmode=require", "")).toBe("nothing undefined")
+    expect(waysOf("sslmode=require&sslrootcert=ca", "other")).toBe("authority ca")
+    expect(waysOf("sslmode=verify-full", "other")).toBe("name undefined")
+    expect(waysOf("", "other")).toBe("plain")
   })
 
   it("is refused with the remedy if a second `?` follows sslmode", () => {
