@@ -68,8 +68,8 @@ describe("a client with an access file", () => {
     Effect.gen(function* () {
       const { connected } = yield* startNode
       const holder = yield* connected("holder", "write", "tiny/")
-      const other = yield* connected("other", "write", "")
-      const administrator = yield* connected("administrator", "admin", "")
+      const other = yield* connected("other", "write", "*")
+      const administrator = yield* connected("administrator", "admin", "*")
       const { leaseId } = yield* holder.ask((rpc) =>
         rpc.LeaseGrant({ leaseId: randomLeaseId(), ttlMillis: monthMillis })
       )

@@ -4,6 +4,7 @@ import * as StepAdvice from "../encryption/StepAdvice.ts"
 import * as Limits from "../Limits.ts"
 import * as ReadableError from "../ReadableError.ts"
 import { roles } from "./Access.ts"
+import * as PrefixPattern from "./PrefixPattern.ts"
 
 interface Denial {
   readonly name?: string
@@ -103,6 +104,7 @@ const grantProblems = {
     "the roles `read` and `write` need a `prefix` that is not empty; to allow every key, pass `all: true`",
   keysUseless: "only the roles `read` and `write` take `prefix` or `all`; omit both for this role",
   prefixAndAll: "pass either `prefix` or `all: true`, not both",
+  prefixUnclear: PrefixPattern.advice,
   prefixInvalid: `\`prefix\` must be a well-formed string of at most ${Limits.keyBytesMax} bytes`
 } as const
 

@@ -16,6 +16,7 @@ import * as FailureMeaning from "../../domain/api/FailureMeaning.ts"
 import type { SuccessOf } from "../../domain/api/Operations.ts"
 import * as Endpoint from "../../domain/Endpoint.ts"
 import { type Grant, roles } from "../../domain/grants/Access.ts"
+import * as PrefixPattern from "../../domain/grants/PrefixPattern.ts"
 import type { FileState } from "../../domain/grants/UsedClusterKeys.ts"
 import { namePattern, type Pin } from "../../domain/Ids.ts"
 import * as Limits from "../../domain/Limits.ts"
@@ -90,7 +91,13 @@ const add = Command.make(
     ),
     prefix: Flag.String("prefix").pipe(
       Flag.withMetavar("TEXT"),
-      Flag.withDescription("Restrict the client to keys with this prefix"),
+      Flag.withDescription(
+        "Restrict the client to keys with this prefix, which must end in a separator such as `/`, or in the wildcard `*`"
+      ),
+      Flag.filterMap(
+        (text) => Option.fromUndefinedOr(PrefixPattern.prefixOf(text)),
+        () => `Expected another ending: ${PrefixPattern.advice}`
+      ),
       Flag.filter(
         (text) => Buffer.byteLength(text) <= Limits.keyBytesMax,
         () => `Expected at most ${Limits.keyBytesMax} bytes`
@@ -108,9 +115,6 @@ const add = Command.make(
     const prepared = yield* GrantAccess.prepare(client, request)
     yield* grantInto(path, prepared, (yield* client.encryptionStatus).fingerprint)
     const { endpoints } = prepared
-    const wording = { option: "--prefix", removal: `run \`sealog access remove ${name}\`` }
-    const warning = prefix === undefined ? undefined : GrantAccess.warningOf(request, wording)
-    if (warning !== undefined) yield* Output.complain(`warning: ${warning}`)
     const isLocal = endpoints.every((endpoint) => Endpoint.isLoopback(Endpoint.parse(endpoint)!))
     yield* Output.answer({
       json: { name, role, out: path, endpoints },

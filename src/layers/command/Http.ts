@@ -33,7 +33,7 @@ export const command = Command.make(
     ),
     needsTicketScope: Flags.toggle(
       "tickets-need-scope",
-      "Refuse a request for a ticket unless it names a key or a non-empty prefix"
+      "Refuse a ticket for every key, which has the prefix `*`"
     ),
     ...Client.flags
   },

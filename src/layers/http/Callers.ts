@@ -151,11 +151,11 @@ const ticketSharesOf = ({ scope, token }: Tickets.Rights): ReadonlyArray<Share> 
     countMax,
     refusal: `the limit of ${countMax} open watches for ${name} is reached; close a watch, or try again later`
   })
-  const common = [
+  return [
+    share(scope!, ticketWatchesMax, "one ticket"),
     share(`tickets of ${token.name}`, requestsMax, "the tickets of one token"),
     share("tickets", allRequestsMax / 2, "all tickets")
   ]
-  return scope === undefined ? common : [share(scope, ticketWatchesMax, "one ticket"), ...common]
 }
 
 const sharesOf: Readonly<Record<Kind, (rights: Tickets.Rights) => ReadonlyArray<Share>>> = {

@@ -1,11 +1,12 @@
 /**
  * The scope of a ticket: the keys that its holder may watch, and the lowest revision.
  *
- * A request that tries to name a scope never gets a ticket without a scope.
  * Proof: `test/layers/http/KvHttpRequests.test.ts`.
  */
+import { isUtf8 } from "node:buffer"
 import * as Effect from "effect/Effect"
 import * as Schema from "effect/Schema"
+import * as PrefixPattern from "../../domain/grants/PrefixPattern.ts"
 import type { Revision } from "../../domain/Ids.ts"
 import * as JsonBytes from "../../domain/kv/JsonBytes.ts"
 import * as Span from "../../domain/kv/Span.ts"
@@ -31,20 +32,30 @@ const malformed = KvHttpApi.invalid(
 export const parse = Effect.fnUntraced(function* (
   body: string,
   query: Readonly<Record<string, unknown>>
-): Effect.fn.Return<Selection, KvHttpApi.Refused> {
+): Effect.fn.Return<Selection & Pick<Scope, "span">, KvHttpApi.Refused> {
   const fields = (yield* Effect.catch(decode(body.trim() || "{}"), () => malformed)) ?? {}
   const texts = new Map(Object.entries(fields).map(([name, value]) => [name, String(value)]))
   if (scopeNames.some((name) => name in query && query[name] !== texts.get(name))) {
     return yield* malformed
   }
-  if (texts.size === 0) return { span: undefined, from: undefined }
   const { revision: from, ...names } = fields
   if (Object.keys(names).length !== 1 || from === 0) return yield* malformed
   const { key, keyBase64, prefix, prefixBase64 } = names
-  const bytes = JsonBytes.bytesOf(key ?? prefix, keyBase64 ?? prefixBase64)
-  if ((key ?? keyBase64) === undefined) return { span: { _tag: "Prefix", prefix: bytes }, from }
-  return bytes.length === 0 ? yield* malformed : { span: Span.only(bytes), from }
+  if ((key ?? keyBase64) !== undefined) {
+    const bytes = JsonBytes.bytesOf(key, keyBase64)
+    return bytes.length === 0 ? yield* malformed : { span: Span.only(bytes), from }
+  }
+  const text = prefix === undefined ? undefined : PrefixPattern.prefixOf(prefix)
+  const isUnclear = prefixBase64 === undefined ? text === undefined : isOpenText(prefixBase64)
+  if (isUnclear) return yield* KvHttpApi.invalid(`${PrefixPattern.advice}, in the field "prefix"`)
+  return { span: { _tag: "Prefix", prefix: JsonBytes.bytesOf(text, prefixBase64) }, from }
 })
+
+/** Whether the bytes are text without a final separator. A binary prefix has no separators. */
+function isOpenText(bytes: Uint8Array): boolean {
+  const text = Buffer.from(bytes).toString()
+  return isUtf8(bytes) && !/\p{Cc}/u.test(text) && !PrefixPattern.endsInSeparator(text)
+}
 
 /** Refuses a watch that exceeds the scope. The scope supplies the parts that the watch does not name. */
 export function confine(

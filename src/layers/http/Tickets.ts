@@ -24,7 +24,7 @@ export interface Scope {
   readonly from: Revision
 }
 
-/** The rights of a caller. Without a scope, the caller may watch everything that the token may read. */
+/** The rights of a caller. Only the holder of a ticket has a scope. */
 export interface Rights {
   readonly token: Tokens.Token
   readonly scope?: Scope | undefined

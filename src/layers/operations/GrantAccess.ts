@@ -12,9 +12,9 @@ import * as AccessFile from "../../domain/access/AccessFile.ts"
 import * as FailureMeaning from "../../domain/api/FailureMeaning.ts"
 import { type Grant, roles, usesKeys } from "../../domain/grants/Access.ts"
 import { ClientNameInvalid, GrantInvalid, NoClientAddress } from "../../domain/grants/Errors.ts"
+import * as PrefixPattern from "../../domain/grants/PrefixPattern.ts"
 import { namePattern, type Pin } from "../../domain/Ids.ts"
 import * as Limits from "../../domain/Limits.ts"
-import * as PrintableText from "../../domain/PrintableText.ts"
 import * as JoinSecret from "../../domain/peer/JoinSecret.ts"
 import * as NodeKey from "../../domain/peer/NodeKey.ts"
 import * as OptionArguments from "../decorators/OptionArguments.ts"
@@ -27,7 +27,7 @@ export interface Options {
   readonly name: string
   /** `write` includes `read`, and `admin` allows everything. Every role can fetch metrics. */
   readonly role: "metrics" | "read" | "write" | "admin" | "backup"
-  /** Restricts the client to these keys. End it with a separator: `tenants/1` also opens `tenants/10/`. */
+  /** Restricts the client to these keys. It must end in a separator, as `tenants/1/` does, or in `*`. */
   readonly prefix?: string | undefined
   /** Lets a client with the role `read` or `write` use every key. Default: false. */
   readonly all?: boolean | undefined
@@ -116,29 +116,6 @@ export const prepare = Effect.fnUntraced(function* (
 
 export type Prepared = Effect.Success<ReturnType<typeof prepare>>
 
-/** How the command or a program spells the option and the removal of a client. */
-interface Wording {
-  readonly option: string
-  readonly removal: string
-}
-
-/** Warns of an empty prefix, and of one that ends inside a name: `tenants/1` also opens `tenants/10/`. */
-export function warningOf(
-  { name, prefix, role }: Request,
-  { option, removal }: Wording
-): string | undefined {
-  const warning = (reach: string, cure: string): string =>
-    `${option} ${reach}; if that is too much, ${removal}, and add the client again with ${cure}`
-  if (prefix === "")
-    return warning(`is empty, so ${name} has the role ${role} for all keys`, "a prefix")
-  if (!/[\p{L}\p{M}\p{N}]$/u.test(prefix)) return undefined
-  const neighbour = PrintableText.quotedIfNeeded(`${prefix}0/`)
-  return warning(
-    `does not end in a separator, so ${name} may also use neighbours such as ${neighbour}`,
-    "a prefix that ends in /"
-  )
-}
-
 const isName = (name: unknown): boolean => typeof name === "string" && namePattern.test(name)
 
 /** An empty or missing prefix usually comes from an unset variable, so it never opens all keys. */
@@ -147,11 +124,10 @@ function problemOf({ all, prefix, role }: Options): GrantInvalid["reason"] | und
   if (!usesKeys(role)) return prefix !== undefined || all ? "keysUseless" : undefined
   if (!prefix) return all ? undefined : "keysNotNamed"
   if (all) return "prefixAndAll"
-  const isValid =
-    typeof prefix === "string" &&
-    prefix.isWellFormed() &&
-    Buffer.byteLength(prefix) <= Limits.keyBytesMax
-  return isValid ? undefined : "prefixInvalid"
+  if (typeof prefix !== "string" || !prefix.isWellFormed()) return "prefixInvalid"
+  const stored = PrefixPattern.prefixOf(prefix)
+  if (stored === undefined) return "prefixUnclear"
+  return Buffer.byteLength(stored) > Limits.keyBytesMax ? "prefixInvalid" : undefined
 }
 
 const fromProgram = Effect.fnUntraced(function* (client: Client, options: Options) {
@@ -161,13 +137,9 @@ const fromProgram = Effect.fnUntraced(function* (client: Client, options: Option
   const reason = problemOf({ name, role, prefix, all: OptionArguments.switchOf(rest, "all") })
   if (!isName(name)) return yield* new ClientNameInvalid()
   if (reason !== undefined) return yield* new GrantInvalid({ reason })
-  const request = { name, role, prefix: prefix || "" }
+  const request = { name, role, prefix: prefix ? PrefixPattern.prefixOf(prefix)! : "" }
   const { commit, endpoints, fileFor } = yield* prepare(client, request)
-  const access = fileFor(yield* commit)
-  const wording = { option: "`prefix` of grantAccess", removal: `call revokeAccess("${name}")` }
-  const warning = prefix && warningOf(request, wording)
-  if (warning) yield* Effect.logWarning(warning)
-  return { access, endpoints }
+  return { access: fileFor(yield* commit), endpoints }
 })
 
 export const make = (

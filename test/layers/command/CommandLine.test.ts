@@ -88,7 +88,7 @@ it.live.each([
   ["kv watch --revision -1", /Expected a revision/],
   ["kv watch --revision 9007199254740991", /Expected a revision/],
   ["kv history 65537", /a number of mebibytes/],
-  [`access add a --role read --out a --prefix ${"é".repeat(513)}`, /at most 1024 bytes/]
+  [`access add a --role read --out a --prefix ${"é".repeat(512)}/`, /at most 1024 bytes/]
 ] as const)(
   "a mistyped command is refused with a hint at the right usage (case %#)",
   ([line, sentence]) => Effect.map(run(line), (ended) => assertRefused(ended, sentence))

@@ -22,31 +22,6 @@ const commandOf = (address: string) =>
 
 const commandOfNode = Effect.map(servedNode, ({ address }) => commandOf(address))
 
-it.live("`access add` warns if its prefix is empty or also opens its neighbours", () =>
-  Effect.gen(function* () {
-    const directory = yield* temporaryDirectory
-    const sealog = yield* commandOfNode
-    yield* sealog("encryption enable-storage-envelope")
-    const admin = join(directory, "admin")
-    expect((yield* sealog(`access add admin --role admin --out ${admin}`)).stderr).toBe("")
-    const warnings = [
-      ['""', /^sealog: warning: --prefix is empty, so c0 has the role write for all keys; .*\n$/],
-      ["tenants/1", /neighbours such as tenants\/10\/; .*`sealog access remove c1`/],
-      ["café", /neighbours/],
-      ["cafe\u0301", /neighbours/],
-      ["tenants/1/", /^$/],
-      ["session:", /^$/],
-      ["APP_", /^$/]
-    ] as const
-    for (const [at, [prefix, warning]] of warnings.entries()) {
-      const flags = `--out ${join(directory, `${at}`)} --access ${admin} --json`
-      const added = yield* sealog(`access add c${at} --role write --prefix ${prefix} ${flags}`)
-      expect(added.stderr, prefix).toMatch(warning)
-      expect(Object.keys(JSON.parse(added.stdout))).toEqual(["name", "role", "out", "endpoints"])
-    }
-  })
-)
-
 it.live("`kv put` replaces no value with an empty pipe, or with a lone line end", () =>
   Effect.gen(function* () {
     const sealog = yield* commandOfNode

@@ -53,7 +53,9 @@ const served = Effect.gen(function* () {
     })
   return {
     ticketOf: (at: number) =>
-      Effect.promise(async () => (await ask("POST /v1/tickets", {}, headersOf(at))).body.ticket),
+      Effect.promise(
+        async () => (await ask("POST /v1/tickets", { key: "a" }, headersOf(at))).body.ticket
+      ),
     /** Sends the request until the gateway refuses it. Returns how many stay open. */
     fill: (...call: Parameters<typeof open>) =>
       Effect.promise(async () => {

@@ -2,7 +2,6 @@
 import { describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
-import * as Logger from "effect/Logger"
 import * as Span from "../../../src/domain/kv/Span.ts"
 import * as SealogClient from "../../../src/layers/client/SealogClient.ts"
 import { KvStore } from "../../../src/services/requests/KvStore.ts"
@@ -15,20 +14,15 @@ interface Served {
   readonly ask: Ask
   readonly url: string
   readonly nodePort: number
-  readonly logs: ReadonlyArray<string>
 }
 
 const test = (name: string, body: (served: Served) => Promise<void>, needsTicketScope = false) =>
   it.live(name, () =>
     Effect.gen(function* () {
       const { address, endpoint } = yield* servedNode
-      const logs: Array<string> = []
-      const logger = Logger.layer([Logger.make(({ message }) => logs.push(String(message)))])
-      const client = yield* Layer.build(
-        Layer.merge(SealogClient.layer({ endpoints: [address] }), logger)
-      )
+      const client = yield* Layer.build(SealogClient.layer({ endpoints: [address] }))
       const { ask, url } = yield* Effect.provideContext(servedGateway({ needsTicketScope }), client)
-      yield* Effect.promise(() => body({ ask, url, logs, nodePort: endpoint.port }))
+      yield* Effect.promise(() => body({ ask, url, nodePort: endpoint.port }))
     })
   )
 
@@ -281,7 +275,7 @@ describe("for a client that uses HTTP", () => {
 })
 
 describe("a ticket (a short-lived credential for HTTP watches)", () => {
-  const watcherOf = async (ask: Ask, scope?: object) => {
+  const watcherOf = async (ask: Ask, scope: object) => {
     const { ticket } = (await ask("POST /v1/tickets", scope)).body
     return async (query = "", headers = {}) => {
       const reply = await ask(`GET /v1/watch?ticket=${ticket}${query}`, undefined, {
@@ -334,7 +328,7 @@ describe("a ticket (a short-lived credential for HTTP watches)", () => {
       expect((await ask("POST /v1/tickets", body)).status).toBe(400)
     }
     expect((await ask("POST /v1/tickets?prefix=a")).status).toBe(400)
-    expect((await ask("POST /v1/tickets?prefix=a", { prefix: "a" })).status).toBe(200)
+    expect((await ask("POST /v1/tickets?prefix=a/", { prefix: "a/" })).status).toBe(200)
   })
 
   test("for a prefix allows four open watches, and watches through tickets do not block the requests of the token that issued them", async ({
@@ -342,7 +336,7 @@ describe("a ticket (a short-lived credential for HTTP watches)", () => {
     url
   }) => {
     const responses: Array<Response> = []
-    const countOpened = async (count: number, scope?: object) => {
+    const countOpened = async (count: number, scope: object) => {
       const { ticket } = (await ask("POST /v1/tickets", scope)).body
       const batch = await Promise.all(
         Array.from({ length: count }, () => fetch(`${url}/v1/watch?ticket=${ticket}`))
@@ -352,31 +346,46 @@ describe("a ticket (a short-lived credential for HTTP watches)", () => {
     }
     expect(await countOpened(6, { prefix: "p/" })).toBe(4)
     expect(await countOpened(1, { prefix: "p/" })).toBe(1)
-    expect(await countOpened(256)).toBe(251)
+    let count = 0
+    for (let at = 0; at < 64; at++) count += await countOpened(4, { prefix: "*" })
+    expect(count).toBe(251)
     expect(new Set(responses.map(({ status }) => status))).toEqual(new Set([200, 503]))
     expect((await ask("PUT /v1/keys/a", value)).status).toBe(200)
     await Promise.all(responses.map(({ body }) => body?.cancel()))
   })
 
-  test("can be issued without a limit to a key or prefix, which logs a warning only the first time", async ({
-    ask,
-    logs
+  test("is not issued without a scope, or for a prefix that opens its neighbours", async ({
+    ask
   }) => {
-    await watcherOf(ask, { prefix: "p/" })
-    expect(logs).toEqual([])
-    await ask("PUT /v1/keys/a", value)
-    for (const scope of [undefined, {}])
-      expect(await (await watcherOf(ask, scope))("&revision=1")).toBe("a")
-    const form = { "content-type": "application/x-www-form-urlencoded" }
-    expect((await ask("POST /v1/tickets", "", form)).status).toBe(200)
-    expect(logs).toEqual([expect.stringContaining("--tickets-need-scope")])
+    for (const body of [undefined, {}, "null"])
+      expect((await ask("POST /v1/tickets", body)).body.message).toMatch(/one key or one prefix/)
+    for (const prefix of ["", "tenants/1"]) {
+      for (const body of [{ prefix }, { prefixBase64: btoa(prefix) }, { prefix, revision: 1 }])
+        expect((await ask("POST /v1/tickets", body)).body.message).toMatch(/end in a separator/)
+    }
+  })
+
+  test("opens the neighbours of a prefix that ends in `*`, but takes bytes as they are", async ({
+    ask
+  }) => {
+    const scopes = [
+      { prefix: "*" },
+      { prefix: "t/1*" },
+      { prefixBase64: btoa("t/1*") },
+      { prefixBase64: btoa("\0A") }
+    ]
+    const watchers = await Promise.all(scopes.map((scope) => watcherOf(ask, scope)))
+    const keys = ["a", "t/10", "t/1*", "\0A"]
+    for (const key of keys) await ask(`PUT /v1/keys/${encodeURIComponent(key)}`, value)
+    expect(await Promise.all(watchers.map((watch) => watch()))).toEqual(keys)
   })
 
   test(
-    "is issued only for a given key or prefix if `--tickets-need-scope` is set",
+    "is not issued for every key if `--tickets-need-scope` is set",
     async ({ ask }) => {
-      expect(refusalOf(await ask("POST /v1/tickets"))).toBe("400 RequestInvalid")
-      expect((await ask("POST /v1/tickets", { key: "a" })).body.revision).toBe(1)
+      expect(refusalOf(await ask("POST /v1/tickets", { prefix: "*" }))).toBe("400 RequestInvalid")
+      for (const scope of [{ key: "a" }, { prefix: "a*" }])
+        expect((await ask("POST /v1/tickets", scope)).body.revision).toBe(1)
     },
     true
   )

@@ -2,7 +2,6 @@
 import { describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
-import * as Logger from "effect/Logger"
 import * as SealogClient from "../../../src/layers/client/SealogClient.ts"
 import * as KvHttpApi from "../../../src/layers/http/KvHttpApi.ts"
 import { type Ask, servedGateway } from "../../support/ServedGateway.ts"
@@ -11,22 +10,17 @@ import { servedNode } from "../../support/ServedNode.ts"
 interface Served {
   readonly ask: Ask
   readonly url: string
-  readonly logs: ReadonlyArray<string>
 }
 
 /** The store holds the key `a`, at revision 1. */
-const test = (name: string, body: (served: Served) => Promise<void>, needsTicketScope = false) =>
+const test = (name: string, body: (served: Served) => Promise<void>) =>
   it.live(name, () =>
     Effect.gen(function* () {
       const { address } = yield* servedNode
-      const logs: Array<string> = []
-      const logger = Logger.layer([Logger.make(({ message }) => logs.push(String(message)))])
-      const client = yield* Layer.build(
-        Layer.merge(SealogClient.layer({ endpoints: [address] }), logger)
-      )
-      const { ask, url } = yield* Effect.provideContext(servedGateway({ needsTicketScope }), client)
+      const client = yield* Layer.build(SealogClient.layer({ endpoints: [address] }))
+      const { ask, url } = yield* Effect.provideContext(servedGateway(), client)
       yield* Effect.promise(() => ask("PUT /v1/keys/a", { value: "secret" }))
-      yield* Effect.promise(() => body({ ask, url, logs }))
+      yield* Effect.promise(() => body({ ask, url }))
     })
   )
 
@@ -125,28 +119,4 @@ describe("an empty name in a request to the HTTP gateway", () => {
     }
     expect((await ask("GET /v1/keys")).body).toEqual(before)
   })
-})
-
-describe("a ticket for the empty prefix", () => {
-  const scopes = [{ prefix: "" }, { prefixBase64: "" }, { prefix: "", revision: 2 }]
-
-  test("is issued with its revision, and the gateway warns once", async ({ ask, logs }) => {
-    await ask("POST /v1/tickets", { prefix: "\0" })
-    expect(logs).toEqual([])
-    for (const scope of scopes) expect((await ask("POST /v1/tickets", scope)).body.revision).toBe(2)
-    expect(logs).toEqual([expect.stringMatching(/token one .* empty prefix.*--tickets-need-scope/)])
-    await ask("POST /v1/tickets")
-    expect(logs[1]).toContain("without a scope")
-  })
-
-  test(
-    "is refused if `--tickets-need-scope` is set",
-    async ({ ask }) => {
-      for (const scope of scopes) {
-        const { body, status } = await ask("POST /v1/tickets", scope)
-        expect([status, body.message]).toEqual([400, expect.stringContaining("empty prefix")])
-      }
-    },
-    true
-  )
 })

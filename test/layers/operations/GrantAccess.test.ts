@@ -147,7 +147,7 @@ it.live("only `all: true` opens every key, and invalid options grant nothing", (
         [{ prefix: "a/" }, { prefix: "" }, { all: true }].map((keys) => ({ role, ...keys }))
       ),
       prefixAndAll: [{ role: "read", prefix: "a/", all: true }],
-      prefixInvalid: ["é".repeat(513), "\ud800/", 7, [], new Uint8Array()].map((prefix) => ({
+      prefixInvalid: [`${"é".repeat(512)}/`, "\ud800/", 7, [], new Uint8Array()].map((prefix) => ({
         role: "read",
         prefix
       }))
@@ -177,20 +177,17 @@ it.live("only `all: true` opens every key, and invalid options grant nothing", (
   }).pipe(Effect.provide(quiet))
 )
 
-it.live("a prefix that opens its neighbours draws a warning, and no other grant does", () => {
-  const log = new LogLines()
-  return Effect.gen(function* () {
-    const { grant } = yield* started
-    yield* grant(acme)
-    yield* grant({ name: "all", role: "read", all: true })
-    yield* grant({ name: "one", role: "read", prefix: "tenants/1" })
-    expect(log.warnings.map(({ message }) => message)).toEqual([
-      expect.stringMatching(
-        /one may also use neighbours such as tenants\/10\/.*revokeAccess\("one"\)/
-      )
-    ])
-  }).pipe(Effect.provide(Logger.layer([log.logger])))
-})
+it.live("a prefix opens its neighbours only if it ends in `*`", () =>
+  Effect.gen(function* () {
+    const { grant, socket } = yield* started
+    const refusal = yield* Effect.flip(grant({ ...acme, prefix: "tenants/1" }))
+    expect(refusal).toMatchObject({ _tag: "GrantInvalid", reason: "prefixUnclear" })
+    const longest = "a".repeat(1024)
+    yield* grant({ name: "long", role: "read", prefix: `${longest}*` })
+    yield* grant({ name: "one", role: "read", prefix: "tenants/1*" })
+    expect(yield* (yield* socket)(listed)).toEqual([`long read ${longest}`, "one read tenants/1"])
+  }).pipe(Effect.provide(quiet))
+)
 
 it.live("a grant whose answer is lost returns a file that works, and a revocation succeeds", () =>
   Effect.gen(function* () {
@@ -223,7 +220,7 @@ it.live("the access file appears in no log, span, event or error", () => {
   return Effect.gen(function* () {
     const { grant, revoke, socket } = yield* started
     const operator = yield* socket
-    const own = yield* Effect.withSpan(grant({ ...acme, prefix: "acme" }), "grant")
+    const own = yield* Effect.withSpan(grant(acme), "grant")
     const events = yield* operator(Stream.runCollect(grantAccess({ ...acme, name: "second" })))
     yield* Effect.log(own, events)
     yield* as(own, Kv.put("acme/plan", "gold"))
@@ -238,7 +235,7 @@ it.live("the access file appears in no log, span, event or error", () => {
     const all = [log.all, traced, own, events, errors]
     const unlimited = { depth: null, maxArrayLength: null, maxStringLength: null }
     const text = inspect(all, unlimited) + JSON.stringify([own, events, errors])
-    expect(text).toMatch(/neighbours.*name: 'grant'.*<redacted>.*nameTaken/s)
+    expect(text).toMatch(/name: 'grant'.*<redacted>.*nameTaken/s)
     for (const { access } of [own, events[0]!.result])
       expect(text).not.toContain(JSON.parse(Redacted.value(access)).secret)
   }).pipe(

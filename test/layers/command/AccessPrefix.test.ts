@@ -1,0 +1,41 @@
+/** `access add` opens only the keys that were meant. */
+import { existsSync } from "node:fs"
+import { join } from "node:path"
+import { expect, it } from "@effect/vitest"
+import * as Effect from "effect/Effect"
+import * as CommandInProcess from "../../support/CommandInProcess.ts"
+import * as Process from "../../support/ProcessSealog.ts"
+import { servedNode } from "../../support/ServedNode.ts"
+
+it.live("`access add` needs a prefix that ends in a separator or in `*`", () =>
+  Effect.gen(function* () {
+    const directory = yield* Process.temporaryDirectory
+    const { address } = yield* servedNode
+    const environment: Record<string, string> = { SEALOG_ENDPOINT: address }
+    const sealog = (...line: ReadonlyArray<string>) => CommandInProcess.run(line, { environment })
+    const add = (name: string, prefix: string) =>
+      sealog(
+        "access",
+        "add",
+        name,
+        "--role=read",
+        "--prefix",
+        prefix,
+        "--out",
+        join(directory, name)
+      )
+    yield* sealog("encryption", "enable-storage-envelope")
+    const admin = join(directory, "admin")
+    yield* sealog("access", "add", "admin", "--role=admin", "--out", admin)
+    environment.SEALOG_ACCESS = admin
+    for (const prefix of ["", "tenants/1", "café", "cafe\u0301"])
+      Process.assertRefused(yield* add("refused", prefix), /end in a separator/)
+    expect(existsSync(join(directory, "refused"))).toBe(false)
+
+    for (const [at, prefix] of ["t/1/", "session:", "APP_", "t/1*", "t/*", "a**", "*"].entries())
+      expect(yield* add(`c${at}`, prefix)).toMatchObject({ code: 0, stderr: "" })
+    expect(Process.json(yield* sealog("access", "list", "--json"))).toMatchObject({
+      clients: ["", "t/1/", "session:", "APP_", "t/1", "t/", "a*", ""].map((prefix) => ({ prefix }))
+    })
+  })
+)
