@@ -109,7 +109,8 @@ function commands(names: ReadonlyArray<string>): string {
   ].join("\n\n")
 }
 
-function amount(name: string, value: number | object): string {
+function amount(name: string, value: boolean | number | object): string {
+  if (typeof value === "boolean") return `\`${value}\``
   if (typeof value === "object")
     return Object.entries(value)
       .map(([field, part]) => `\`${field}\` ${amount(name, part)}`)

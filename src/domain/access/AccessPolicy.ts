@@ -33,7 +33,9 @@ export const isRead = (tag: string, payload: unknown): boolean =>
 
 /** Returns the caller as whom a connection is served. A closed cluster serves no anonymous local user. */
 export const callerOf = (identity: Caller, isClosed: () => boolean): Caller =>
-  identity._tag === "Anybody" && isClosed() ? { _tag: "Stranger" } : identity
+  (identity._tag === "Anybody" || identity._tag === "Stranger") && isClosed()
+    ? { _tag: "Stranger" }
+    : identity
 
 /** Returns the name under which the caller appears in the node's diagnostic log. */
 export const nameOf = (access: Access, caller: Caller): string => {
@@ -71,7 +73,11 @@ export function judgeOf(access: Access, caller: Caller): Judge {
 function judgeOfOthers(access: Access, caller: Exclude<Caller, { _tag: "Operator" }>): Judge {
   if (caller._tag !== "Client") {
     const isOpen = caller._tag === "Anybody" && access.size === 0
-    const refusal = isOpen ? undefined : new AccessDenied({ reason: "notProven" })
+    // Once a grant exists, every account needs an access file.
+    const missing = caller._tag === "Stranger" && access.size === 0 ? caller.account : undefined
+    const refusal = isOpen
+      ? undefined
+      : new AccessDenied({ reason: "notProven", ...(missing && { missing }) })
     return () => refusal
   }
   const grant = grantOf(access, caller.pin)

@@ -61,7 +61,7 @@ export interface ClusterKeySeen extends SeenKey {
   readonly pin: Pin
 }
 
-/** Turns access control off, so every local user has full access. Allowed only if no client has a grant. */
+/** Turns access control off, so a node serves the accounts that it trusts. Allowed only without grants. */
 export interface OpenAccess {
   readonly _tag: "OpenAccess"
 }

@@ -11,9 +11,16 @@ interface Denial {
   readonly missing?: string
 }
 
+const accountCures =
+  "Use an access file (`sealog access add`, on an encrypted cluster), or start the node with --allow-local-users (in a program, the setting `allowLocalUsers`)"
+
 const denials = {
-  notProven: () =>
-    "access denied: this cluster requires an access file; pass it with --access or SEALOG_ACCESS. On a node's machine, you can instead connect to the Unix socket in the node's data directory (--endpoint DIRECTORY/SOCKET)",
+  notProven: ({ missing }: Denial) => {
+    if (missing === undefined)
+      return "access denied: this cluster requires an access file; pass it with --access or SEALOG_ACCESS. On a node's machine, you can instead connect to the Unix socket in the node's data directory (--endpoint DIRECTORY/SOCKET)"
+    const doubt = missing === "unknown" ? ", and it cannot tell which account has connected" : ""
+    return `access denied: without an access file, this node serves only its own account and root${doubt}. ${accountCures}`
+  },
   unknown: () =>
     "the cluster does not know the key in this access file, or the client's access was removed; ask an administrator for a new file (sealog access add)",
   role: ({ missing, name }: Denial) =>
@@ -50,6 +57,7 @@ export class AccessDenied extends ReadableError.WithSchema<AccessDenied>()("Acce
   name: Schema.optionalKey(Schema.String),
   /**
    * A detail whose meaning depends on `reason`:
+   * - `notProven`: "other" or "unknown", if the node has refused the caller's account.
    * - `role`: the role that the request requires.
    * - `prefix`: the client's key prefix.
    * - `lease`: "keepExpiry", if `modify` or `upsert` tried to keep the key's lease.

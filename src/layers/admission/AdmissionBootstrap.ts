@@ -200,7 +200,8 @@ const collect = Effect.fnUntraced(function* (options: ResolvedOptions, node: Wri
   const { address } = introductionOf(options, node)
   yield* Listener.listen(
     options.listen ?? address,
-    yield* makeAccept(doorOf(options, answer), identity)
+    yield* makeAccept(doorOf(options, answer), identity),
+    () => options.key !== undefined
   )
   checkProgress()
   const voters = yield* Deferred.await(complete)

@@ -37,5 +37,6 @@ export const listen = Effect.fnUntraced(function* (address: Endpoint, node: Writ
       socket.endWith("capability", CapabilityAnswer.encode(answer))
       yield* socket.closed.pipe(RunningClock.timeout(peerConnectTimeoutMillis))
     }).pipe(Effect.ignore)
-  yield* Listener.listen(address, accept)
+  // An answer admits nobody, and the leader that invited this node can run under another account.
+  yield* Listener.listen(address, accept, () => true)
 })

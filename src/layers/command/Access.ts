@@ -172,9 +172,9 @@ const list = Command.make(
   }, Effect.scoped)
 ).pipe(Command.withDescription("List the clients that have access"))
 
-const openAgain = "every local user of a node's machine now has full access through that node"
+const openAgain = "a node's own account and root need no access file at its loopback address"
 const staysClosed =
-  "local users are still denied access; to allow them, run `sealog access open` with --endpoint set to a node's SOCKET file"
+  "clients without an access file are still denied; to serve a node's own account and root, run `sealog access open` with --endpoint set to a node's SOCKET file"
 
 const leasesOf = ({ leaseCount = 0, leasedKeyCount = 0 }): string =>
   leaseCount === 0
@@ -214,12 +214,12 @@ const open = Command.make(
     const { wasAlready } = yield* Progress.untilAnswered(client.openAccess)
     yield* Output.answer({
       json: { wasAlready },
-      text: `${wasAlready ? "nothing to do" : "access control is off"}: every local user of a node's machine has full access through that node`
+      text: `${wasAlready ? "nothing to do" : "access control is off"}: ${openAgain}`
     })
   }, Effect.scoped)
 ).pipe(
   Command.withDescription(
-    "Give local users full access again. First remove all clients, then run this command with --endpoint set to a node's SOCKET file"
+    "Serve a node's own account and root without an access file again. First remove all clients, then run this command with --endpoint set to a node's SOCKET file"
   )
 )
 

@@ -105,6 +105,14 @@ export const advertise = endpointFlag("advertise", 1).pipe(
   Flag.optional
 )
 
+export const allowLocalUsers: Flag.Flag<boolean> = Flag.Boolean("allow-local-users").pipe(
+  Flag.withFallbackConfig(Config.Boolean(variableOf("allow-local-users"))),
+  Flag.withDefault(false),
+  Flag.withDescription(
+    "Until the first access file exists, give every account of this machine full access at a loopback address. Default: only the node's account and root"
+  )
+)
+
 export const metricsListen = endpointFlag("metrics-listen", 0).pipe(
   Flag.withDescription(
     "Address for /metrics and /healthz, which are off by default. A non-loopback address uses HTTPS"

@@ -34,5 +34,5 @@ function clientsText({ clients = [], isClosed }: Restored): string {
   }
   return isClosed === true
     ? "\nthe new cluster refuses every client for now: like the old cluster, it requires an access file, and none exists yet. Start the node, then run `sealog access add` or `sealog access open` with --endpoint DIRECTORY/SOCKET"
-    : "\nthe new cluster has no access files; until you create one, every local user of a node's machine has full access"
+    : "\nthe new cluster has no access files; until you create one, it serves only a node's own account and root"
 }

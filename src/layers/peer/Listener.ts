@@ -5,7 +5,8 @@
  * unknown callers cannot lock members out.
  *
  * A connection that begins with a TLS handshake is served over TLS. Plaintext is served only on a loopback
- * address. The `accept` callback decides whether to trust the peer.
+ * address. There, a peer whose key proves nothing must run under this node's account or as root (SPEC §21).
+ * The `accept` callback decides whether to trust the peer.
  *
  * A connection never outlives its fibre, and the port never outlives its scope. Proof:
  * `test/layers/peer/TransportSocket.test.ts`.
@@ -18,24 +19,33 @@ import type * as Scope from "effect/Scope"
 import { ListenFailure } from "../../domain/api/Errors.ts"
 import * as Endpoint from "../../domain/Endpoint.ts"
 import { invariant } from "../../domain/Invariant.ts"
+import { LogThrottle } from "../../domain/telemetry/LogThrottle.ts"
 import { NodeConfig } from "../../services/node/NodeConfig.ts"
+import * as MonotonicClock from "../runtime/MonotonicClock.ts"
 import * as Periodic from "../runtime/Periodic.ts"
 import * as RunningClock from "../runtime/RunningClock.ts"
+import * as UrgentWarning from "../runtime/UrgentWarning.ts"
 import * as ListenWait from "../socket/ListenWait.ts"
+import * as LoopbackOwner from "../socket/LoopbackOwner.ts"
 import * as NameLookup from "../socket/NameLookup.ts"
 import { PeerSocket } from "./Socket.ts"
 import * as Tls from "./Tls.ts"
 
-/** Listens until the scope closes; returns the address that was bound. */
+/**
+ * Listens until the scope closes; returns the address that was bound. `checksKeys` says whether `accept` can
+ * tell a member from a stranger over TLS, by a pin or a secret.
+ */
 export const listen = Effect.fnUntraced(function* (
   endpoint: Endpoint.Endpoint,
-  accept: (socket: PeerSocket) => Effect.Effect<unknown>
+  accept: (socket: PeerSocket) => Effect.Effect<unknown>,
+  checksKeys: () => boolean = () => false
 ): Effect.fn.Return<Endpoint.Endpoint, ListenFailure, NodeConfig | Scope.Scope> {
   const { peerConnectionsMax, peerConnectTimeoutMillis } = yield* NodeConfig
   const keys = yield* Tls.ownKeys
   const context = yield* Effect.context<never>()
   const slots = new ConnectionSlots(peerConnectionsMax)
   const isLocal = Endpoint.isLoopback(endpoint)
+  const admits = yield* makeAdmits
   const server = createServer((socket: Socket) => {
     if (!slots.makeRoom()) return socket.destroy()
     const handshake = Tls.accepted(socket, keys, isLocal)
@@ -43,11 +53,13 @@ export const listen = Effect.fnUntraced(function* (
       Effect.flatMap(
         Option.match({
           onNone: () => Effect.void,
-          onSome: ({ pin, socket }) => {
-            const peer = new PeerSocket(socket, pin)
+          onSome: Effect.fnUntraced(function* (accepted) {
+            const isByKey = !isLocal || (accepted.pin !== undefined && checksKeys())
+            if (!isByKey && !(yield* admits(socket))) return
+            const peer = new PeerSocket(accepted.socket, accepted.pin)
             peer.onTrusted = () => slots.markIdentified(fibre)
-            return accept(peer)
-          }
+            yield* accept(peer)
+          })
         })
       ),
       Effect.ignore,
@@ -74,6 +86,23 @@ export const listen = Effect.fnUntraced(function* (
   // Return the host as the caller wrote it, instead of the resolved IP address. Replace port 0 with the bound
   // port.
   return { host: endpoint.host, port: endpoint.port === 0 ? address.port : endpoint.port }
+})
+
+/** Returns the check of a connection's account. The peer gets no answer, so this node logs the cure. */
+const makeAdmits = Effect.gen(function* () {
+  const ownerOf = yield* LoopbackOwner.ofNode
+  const nowMillis = yield* MonotonicClock.now
+  const pace = new LogThrottle()
+  return Effect.fnUntraced(function* (socket: Socket) {
+    const owner = yield* ownerOf(socket)
+    if (owner === "closed" || socket.destroyed) return false
+    if (owner !== "own" && pace.toReport(nowMillis()) !== undefined) {
+      yield* UrgentWarning.log(
+        `the peer port refused a node of ${owner === "other" ? "another" : "an unknown"} account; use --bootstrap-secret or an invitation, or start this node with --allow-local-users (in a program, the setting \`allowLocalUsers\`)`
+      )
+    }
+    return owner === "own"
+  })
 })
 
 /**

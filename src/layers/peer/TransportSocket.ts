@@ -57,7 +57,7 @@ const make = Effect.fnUntraced(function* (options: Options) {
   const startSender = yield* makeStartSender(identity, () => table)
   const table = new PeerTable(startSender)
   const accept = yield* Accept.make(table, identity)
-  const address = yield* Listener.listen(options.listen, accept)
+  const address = yield* Listener.listen(options.listen, accept, identity.trust.hasPins)
   identity.reachedAt(options.reachedAt ?? address)
   const sendSnapshot = yield* makeSendSnapshot(table, identity)
   yield* registerRequestDialler(table, identity)

@@ -35,6 +35,8 @@ export interface PeerTrust {
    * node joined.
    */
   readonly pinned: (peer: Peer) => ReadonlyArray<Peer>
+  /** Whether this node knows the members by their keys. */
+  readonly hasPins: () => boolean
   readonly newcomerRefusal: Handshake.Local["newcomerRefusal"]
   /** Whether the sender is a newcomer, and this node is still waiting for other members to confirm it. */
   readonly isAsking: (greeting: Handshake.Greeting, shown: Pin | undefined) => boolean
@@ -82,7 +84,7 @@ export const make = Effect.fnUntraced(function* (
   const keys = Option.getOrUndefined(yield* Effect.serviceOption(PeerKeys))
   const newcomers = Option.getOrUndefined(yield* Effect.serviceOption(Newcomers))
   const storedPins = () => keys?.told() ?? new Map<Peer["id"], Pin>()
-  const isStrict = () => table().isPinned || storedPins().size > 0
+  const hasPins = () => table().isPinned || storedPins().size > 0
 
   /** Whether one of `signers` has vouched for the peer, or this node has stored the peer's pin. */
   const isSignedFor = (
@@ -119,7 +121,7 @@ export const make = Effect.fnUntraced(function* (
    * other members whether the newcomer is still a member.
    */
   const decide = (greeting: Handshake.Greeting, shown: Pin | undefined): Decision | "unvouched" => {
-    if (!isStrict()) return "member"
+    if (!hasPins()) return "member"
     if (shown === undefined || !isSignedFor(resolveTrust().signers, greeting, shown))
       return "unvouched"
     const { incarnation, memberId: id, nodeName } = greeting.node
@@ -137,6 +139,7 @@ export const make = Effect.fnUntraced(function* (
       if (pin === undefined) return storedPins().size > 0 ? [] : [peer]
       return [{ ...peer, pin }]
     },
+    hasPins,
     newcomerRefusal: (greeting, shown) => refusals[decide(greeting, shown)],
     isAsking: (greeting, shown) => {
       const { memberId: id } = greeting.node
@@ -145,7 +148,7 @@ export const make = Effect.fnUntraced(function* (
     },
     judgeAgain: (nextMemberId) => {
       newcomers?.forgetBelow(nextMemberId)
-      if (!isStrict()) return
+      if (!hasPins()) return
       for (const { greeting } of resolveTrust().untrusted) table().remove(greeting.node.memberId)
     },
     held: () => keys?.vouchers() ?? [],

@@ -97,7 +97,10 @@ export class ClientConnections extends Context.Service<
       door: ListenerKind,
       serve: (writes: (to: NetSocket) => SocketWriter) => Effect.Effect<A, E, R>
     ) => Effect.Effect<void, E, R>
-    /** Counts the connection against its client's limit, and runs `serve` unless the limit is reached. */
+    /**
+     * Counts the connection against its client's limit, and runs `serve` unless the limit is reached. A later
+     * call replaces the caller.
+     */
     readonly identified: <A, E, R>(
       socket: NetSocket,
       caller: Caller,

@@ -52,7 +52,9 @@ const make = Effect.gen(function* () {
       if (caller._tag === "Operator") return undefined
       const access = current()
       if (caller._tag !== "Client") {
-        return access.size === 0 && !isClosed() ? undefined : "strangers"
+        return caller._tag === "Anybody" && access.size === 0 && !isClosed()
+          ? undefined
+          : "strangers"
       }
       return grantOf(access, caller.pin) === undefined ? "strangers" : caller.pin
     }

@@ -49,7 +49,7 @@ export class ConnectionQuotas {
 
   /** Moves a connection to its caller's share. Returns false if that client has too many connections. */
   identify(socket: Socket, caller: Caller): boolean {
-    this.newcomers.delete(socket)
+    this.leave(socket)
     const holder = this.options.holderOf(caller)
     if (holder !== "strangers") return this.count(socket, holder)
     const max = Math.min(strangersShareOf(this.options.connectionsMax), strangersMax)

@@ -31,7 +31,7 @@ export interface Revoked {
   readonly clientCount: number
   /**
    * True if local users (users on a node's own machine) stay locked out after the last client is removed. If
-   * false, removing the last client gives local users full access.
+   * false, removing the last client gives a node's own account and root full access.
    */
   readonly isClosed?: boolean
   /**

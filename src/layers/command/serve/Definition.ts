@@ -35,6 +35,7 @@ export const command = Command.make(
     requiresIntactLog: Flags.requireIntactLog,
     listen: Flags.listen,
     advertise: Flags.advertise,
+    allowLocalUsers: Flags.allowLocalUsers,
     metricsListen: Flags.metricsListen,
     metricsNeedAccess: Flags.metricsNeedAccess,
     tlsCertificateFile: Flags.tlsCertificateFile,

@@ -154,6 +154,7 @@ const settingsOf = (options: Common): NodeSettingsInput => ({
   keepHistoryBytes: (options.historyMebibytes ?? 0) * Limits.mebibyte,
   keyAgeMaxMillis: Duration.toMillis(Duration.days(options.keyDays)),
   storeBytesMax: options.storeBytesMax,
+  allowLocalUsers: options.allowLocalUsers ?? false,
   ...(options.electionTimeoutMillis && ElectionTimeout.settingsOf(options.electionTimeoutMillis)),
   ...(options.isExpiryOff && { expiryKeysMax: 0 })
 })

@@ -27,6 +27,7 @@ export interface InDatabase extends DatabaseFlags {
 export interface Common extends KekSource.KekFlags, Metrics.Options {
   readonly listen: Endpoint.Endpoint
   readonly advertise: Endpoint.Endpoint | undefined
+  readonly allowLocalUsers?: boolean | undefined
   readonly tlsCertificateFile: string | undefined
   readonly tlsKeyFile: string | undefined
   readonly bootstrap: BootstrapList.BootstrapList | undefined

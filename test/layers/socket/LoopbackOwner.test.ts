@@ -1,0 +1,104 @@
+/** Only an open socket of this account or of root counts as the node's own. */
+import { spawn } from "node:child_process"
+import { once } from "node:events"
+import { type AddressInfo, connect, createServer, type Socket } from "node:net"
+import { networkInterfaces } from "node:os"
+import * as Effect from "effect/Effect"
+import { describe, expect, it, onTestFinished } from "vitest"
+import * as LoopbackOwner from "../../../src/layers/socket/LoopbackOwner.ts"
+
+describe("with a given table", () => {
+  const connection = {
+    destroyed: false,
+    localAddress: "127.0.0.1",
+    localPort: 0x1b9e,
+    remoteAddress: "127.0.0.1",
+    remotePort: 0xc001
+  }
+  const rowOf = (id: number, inode = 77, ends = "0100007F:C001 0100007F:1B9E") =>
+    `   1: ${ends} 01 00000000:00000000 00:00000000 00000000 ${String(id).padStart(5)}        0 ${inode} 1 0\n`
+  /** Each read returns the next table, and the last table stays. */
+  const lookupOf = (tables: Array<string>, ownId = 1000, map = "  0  0 4294967295\n") =>
+    LoopbackOwner.make(async function* (name) {
+      if (name === "net/tcp6") throw new Error("this machine has no IPv6")
+      yield name === "uid_map" ? map : tables.length > 1 ? tables.shift()! : tables[0]!
+    }, ownId)
+  const ownerBy = (...given: Parameters<typeof lookupOf>) =>
+    Effect.runPromise(lookupOf(...given)(connection))
+
+  it.each([
+    ["this account", [rowOf(1000)], "own"],
+    ["root", [rowOf(0)], "own"],
+    ["another account", [rowOf(1001)], "other"],
+    ["a closed socket, which shows root", [rowOf(0, 0)], "closed"],
+    ["an open socket beside a closed one", [rowOf(0, 0) + rowOf(1001) + rowOf(0, 0)], "other"],
+    ["the node's end", [rowOf(1000, 77, "0100007F:1B9E 0100007F:C001")], "unknown"],
+    ["another address", [rowOf(1000, 77, "0200007F:C001 0100007F:1B9E")], "unknown"],
+    ["a row that two reads miss", ["", "", rowOf(1000)], "own"],
+    ["no row", [""], "unknown"]
+  ])("judges %s", async (_name, tables, owner) => {
+    expect(await ownerBy(tables)).toBe(owner)
+  })
+
+  it("trusts the id of `nobody` only if no unmapped account shows that id too", async () => {
+    expect(await ownerBy([rowOf(65_534)], 65_534)).toBe("own")
+    expect(await ownerBy([rowOf(65_534)], 65_534, "0 100000 65536\n")).toBe("unknown")
+  })
+
+  it("reads once for 4,000 connections, and again for a connection that is newer than the read", async () => {
+    const reads: Array<(table: string) => void> = []
+    const lookup = LoopbackOwner.make(async function* () {
+      yield await new Promise<string>((resolve) => reads.push(resolve))
+    }, 1000)
+    const many = Array.from({ length: 4_000 }, () => Effect.runPromise(lookup(connection)))
+    await expect.poll(() => reads.length).toBe(1)
+    const late = Effect.runPromise(lookup(connection))
+    reads[0]!(rowOf(1000))
+    expect(new Set(await Promise.all(many))).toEqual(new Set(["own"]))
+    await expect.poll(() => reads.length).toBe(2)
+    reads[1]!(rowOf(1001))
+    expect([await late, reads.length]).toEqual(["other", 2])
+  })
+})
+
+describe.for([
+  ["127.0.0.1", "127.0.0.1"],
+  ["127.0.0.2", "127.0.0.2"],
+  ["127.0.0.1", "::ffff:127.0.0.1"],
+  ["::1", "::1"]
+] as const)("at %s, dialled as %s, Linux reports", ([listen, host]) => {
+  const hasIpv6 = Object.values(networkInterfaces()).some((all) =>
+    all?.some(({ address }) => address === "::1")
+  )
+  const isPossible = process.platform === "linux" && (hasIpv6 || !host.includes(":"))
+  const lookup = Effect.runSync(LoopbackOwner.Current)
+  const accepted = async (dial: (port: number) => void): Promise<Socket> => {
+    const server = createServer({ allowHalfOpen: true })
+    await once(server.listen(0, listen), "listening")
+    dial((server.address() as AddressInfo).port)
+    const [socket] = await once(server, "connection")
+    server.close()
+    onTestFinished(() => void socket.destroy())
+    return socket
+  }
+
+  it("this account, but not after the client has closed", async ({ skip }) => {
+    skip(!isPossible, "this machine lacks Linux or IPv6")
+    let client: Socket
+    const socket = await accepted((port) => {
+      client = connect({ host, port })
+    })
+    expect(await Effect.runPromise(lookup(socket))).toBe("own")
+    await once(client!.destroy(), "close")
+    expect(await Effect.runPromise(lookup(socket))).toBe("closed")
+  })
+
+  it("another account", async ({ skip }) => {
+    skip(!isPossible || process.geteuid!() !== 0, "only root on Linux can change its account")
+    const socket = await accepted((port) => {
+      const program = `process.setuid(65533); net.connect(${port}, "${host}").resume()`
+      spawn(process.execPath, ["-e", program], { stdio: "ignore" })
+    })
+    expect(await Effect.runPromise(lookup(socket))).toBe("other")
+  })
+})
