@@ -31,18 +31,13 @@ export const KvWriteFailure = Schema.Union([
   KvReadFailure,
   TxnFailure,
   TooManySessions,
-  KeyContended
+  KeyContended,
+  LeaseTimeOutOfRange,
+  UpgradeUnfinished
 ])
 
 /** The failures that can occur while waiting for a lock. */
 export type LockFailure = Locks.LockFailure
 
 /** The schema of every failure of a lock, a lease or a watch, including `LockLost` and `KvWriteFailure`. */
-export const LockFailure = Schema.Union([
-  KvWriteFailure,
-  Compacted,
-  LeaseTimeOutOfRange,
-  LockLost,
-  TooManyLeases,
-  UpgradeUnfinished
-])
+export const LockFailure = Schema.Union([KvWriteFailure, Compacted, LockLost, TooManyLeases])
