@@ -10,8 +10,8 @@
  *
  * Without pins, members are identified by address alone, so the node listens only on loopback addresses.
  *
- * A cluster's only member warns if its command line names other nodes, because each of them may have been
- * restored too (SPEC §16).
+ * A restored node does not begin its cluster if its settings put another node first, because that node may
+ * have been restored too (SPEC §16).
  * Proof: `test/layers/admission/PeerAddress.test.ts`, `test/e2e/Cluster.test.ts`.
  */
 import * as Effect from "effect/Effect"
@@ -23,6 +23,7 @@ import * as Limits from "../../domain/Limits.ts"
 import type { Member } from "../../domain/members/Member.ts"
 import * as MembersContext from "../../domain/members/MembersContext.ts"
 import {
+  AdmissionRefused,
   PeerAddressDiffers,
   PeerAddressUnknown,
   PeerListenRefused
@@ -42,8 +43,8 @@ export interface Options {
   readonly listen?: Endpoint.Endpoint | undefined
   /** The node's address in the bootstrap list. */
   readonly listed?: Endpoint.Endpoint | undefined
-  /** The other nodes that `--bootstrap` or `--join` names. */
-  readonly otherNodes?: ReadonlyArray<string> | undefined
+  /** The flag that names another node as the first of the cluster. */
+  readonly follows?: keyof typeof restoreSteps | undefined
 }
 
 const make = Effect.fnUntraced(function* (options: Options) {
@@ -61,10 +62,10 @@ const make = Effect.fnUntraced(function* (options: Options) {
 })
 
 const resolveAddress = Effect.fnUntraced(function* (options: Options) {
-  const { given: ownAddress, listed, otherNodes = [] } = options
+  const { follows, given: ownAddress, listed } = options
   const { memberId } = yield* Boot
   const state = yield* AppliedState
-  const { reader } = yield* RaftLogStore
+  const { hardState, reader } = yield* RaftLogStore
   const membersById = new Map(state.members.byId)
   yield* attempt(() => describeFromLog(membersById, reader, state.position.index))
   const own = membersById.get(memberId)
@@ -76,8 +77,10 @@ const resolveAddress = Effect.fnUntraced(function* (options: Options) {
     if (address === undefined) return yield* new PeerAddressUnknown()
     return { address, isKnownByKey, isEmpty: true, isRemoved: false } as const
   }
-  if (membersById.size === 1 && otherNodes.length > 0)
-    yield* Effect.logWarning(loneWarningOf(otherNodes))
+  const wasAlwaysAlone = membersById.size === 1 && state.members.nextMemberId <= 2
+  // A lone member votes for itself before it serves. The boot count would also count a refused start.
+  if (follows !== undefined && wasAlwaysAlone && hardState().vote === undefined)
+    return yield* new AdmissionRefused({ by: follows, reason: restoreReasonOf(follows) })
   const recordedText = own.address && Endpoint.format(own.address)
   const givenText = ownAddress && Endpoint.format(ownAddress)
   if (givenText === undefined || givenText === recordedText)
@@ -89,8 +92,14 @@ const resolveAddress = Effect.fnUntraced(function* (options: Options) {
   return yield* new PeerAddressDiffers({ given: givenText, known: recordedText ?? "" })
 })
 
-const loneWarningOf = (otherNodes: ReadonlyArray<string>): string =>
-  `this node is the only member of its cluster, but its bootstrap list or join address names ${otherNodes.join(", ")}. After a restore, the other nodes must join this node with empty directories. If you restored on each node, they are now separate clusters: stop the clients, keep one node, save a snapshot of each other node, and let those join with empty directories. \`sealog kv restore --other-cluster --dry-run\` then lists the keys in which such a snapshot differs. If this node is meant to run alone, remove that setting`
+const restoreSteps = {
+  "--bootstrap": "put this node first in the list for one start",
+  "--join": "start this node once without --join, and first in any --bootstrap list"
+}
+
+/** The step leaves one cluster, even if an operator takes it on every node. */
+const restoreReasonOf = (flag: keyof typeof restoreSteps): string =>
+  `it was restored as a new cluster, but this setting names another node as the first, and two restored nodes would be two clusters. If another restored node already serves, empty this directory and join that node. Otherwise, stop all other nodes, move their data directories aside, and ${restoreSteps[flag]}`
 
 /**
  * Updates `membersById` from the membership entries that are in the log but not applied yet. A later entry

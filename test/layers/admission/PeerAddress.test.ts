@@ -2,7 +2,6 @@
 import { describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
-import * as Logger from "effect/Logger"
 import * as Endpoint from "../../../src/domain/Endpoint.ts"
 import {
   type LogIndex,
@@ -21,7 +20,6 @@ import { PeerAddress } from "../../../src/services/admission/PeerAddress.ts"
 import { AppliedState } from "../../../src/services/engine/AppliedState.ts"
 import { PeerKeys } from "../../../src/services/storage/PeerKeys.ts"
 import { RaftLogStore } from "../../../src/services/storage/RaftLogStore.ts"
-import { LogLines } from "../../support/LogLines.ts"
 import { incarnationOf, openingOf } from "../../support/PeerIdentities.ts"
 
 const at = (text: string) => Endpoint.parse(text)!
@@ -46,11 +44,12 @@ interface Known {
   readonly applied?: ReadonlyArray<Member>
   readonly log?: ReadonlyArray<Member>
   readonly nextMemberId?: number
+  readonly vote?: number
 }
 
 /** Returns the result for node 2, as text. */
 const resolveAddress = (
-  { applied = [], log = [], nextMemberId = 1 }: Known,
+  { applied = [], log = [], nextMemberId = 1, vote }: Known,
   options: PeerAddressLive.Options
 ) => {
   // The last entry is a user's, although its bytes would add a member.
@@ -71,7 +70,10 @@ const resolveAddress = (
   const parts = Layer.mergeAll(
     Layer.succeed(Boot, openingOf(2)),
     Layer.succeed(AppliedState, { members, position } as unknown as AppliedState["Service"]),
-    Layer.succeed(RaftLogStore, { reader } as unknown as RaftLogStore["Service"])
+    Layer.succeed(RaftLogStore, {
+      reader,
+      hardState: () => ({ vote })
+    } as unknown as RaftLogStore["Service"])
   )
   return Effect.map(PeerAddress, ({ address }) => address && Endpoint.format(address)).pipe(
     Effect.provide(PeerAddressLive.layer(options).pipe(Layer.provide(parts)))
@@ -197,34 +199,30 @@ describe("a peer address that is not loopback (SPEC §17)", () => {
   )
 })
 
-describe("a node whose flags name other nodes", () => {
+describe("a node whose settings put another node first", () => {
   const [one, two] = [memberAt(1, "127.0.0.1:1"), memberAt(2, "127.0.0.1:2")]
-  const warningsOf = Effect.fnUntraced(function* (known: Known, otherNodes: ReadonlyArray<string>) {
-    const lines = new LogLines()
-    const options = { listed: at("127.0.0.1:2"), otherNodes }
-    yield* Effect.provide(resolveAddress(known, options), Logger.layer([lines.logger]))
-    return lines.warnings.map(({ message }) => message)
-  })
+  const options = { listed: at("127.0.0.1:2"), follows: "--bootstrap" } as const
+  const restored = { applied: [memberAt(2, undefined)], nextMemberId: 2 }
 
-  it.effect("warns if it is the only member, and says how to get one cluster", () =>
+  it.effect.each([
+    ["--bootstrap", "put this node first in the list"],
+    ["--join", "without --join"]
+  ] as const)("does not begin a restored cluster with %s", ([follows, step]) =>
     Effect.gen(function* () {
-      const restored = { applied: [memberAt(2, undefined)] }
-      expect(yield* warningsOf(restored, ["n1", "n3"])).toEqual([
-        expect.stringMatching(/names n1, n3\. .*empty directories\. If you restored on each node/)
-      ])
-      expect(yield* warningsOf(restored, [])).toEqual([])
+      const refusal = yield* Effect.flip(resolveAddress(restored, { ...options, follows }))
+      expect(refusal).toMatchObject({ _tag: "AdmissionRefused", by: follows })
+      expect(refusal.message).toContain(step)
+      yield* resolveAddress(restored, { ...options, follows: undefined })
     })
   )
 
   it.effect.each<readonly [string, Known]>([
+    ["has served since its restore", { ...restored, vote: 2 }],
+    ["is left of a larger cluster, and has not voted", { applied: [two], nextMemberId: 4 }],
     ["has other members", { applied: [one, two] }],
     ["has founded a cluster, and applied nothing", { log: [two, one] }],
     ["has founded a cluster, and applied only its own entry", { applied: [two], log: [two, one] }],
     ["was admitted, and has no log yet", {}],
     ["was admitted, and has only the founder's entry", { applied: [one], log: [one] }]
-  ])("does not warn if it %s", ([, known]) =>
-    Effect.gen(function* () {
-      expect(yield* warningsOf(known, ["n1"])).toEqual([])
-    })
-  )
+  ])("starts if it %s", ([, known]) => resolveAddress(known, options))
 })

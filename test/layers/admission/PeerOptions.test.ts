@@ -72,18 +72,19 @@ describe("both --bootstrap and --join", () => {
   )
 })
 
-it.live.each<readonly [Flags, ReadonlyArray<string>]>([
-  [{}, []],
-  [{ bootstrap: list }, ["n2", "n3"]],
-  [{ bootstrap: `n1=${first}` }, []],
-  [{ bootstrap: `n2=${second}` }, ["n2"]],
-  [{ join: second, peerListen: first }, [second]],
-  [{ join: first, peerListen: first }, []],
-  [{ bootstrap: `n1=${first}`, join: second }, [second]],
-  [{ bootstrap: `n1=${first}`, join: first }, []]
-])("the flags %j of n1 name these other nodes: %j", ([flags, otherNodes]) =>
+it.live.each<readonly [Flags, string | undefined]>([
+  [{}, undefined],
+  [{ bootstrap: list }, undefined],
+  [{ bootstrap: `n2=${second},n1=${first}` }, "--bootstrap"],
+  [{ bootstrap: `n2=${second}` }, "--bootstrap"],
+  [{ join: second, peerListen: first }, "--join"],
+  [{ join: first, peerListen: first }, undefined],
+  [{ bootstrap: list, join: second }, "--join"],
+  [{ bootstrap: list, join: first }, undefined],
+  [{ bootstrap: `n2=${second},n1=${first}`, join: first }, undefined]
+])("with the flags %j, n1 follows another node by: %s", ([flags, follows]) =>
   Effect.gen(function* () {
-    expect((yield* planOf(flags, "log")).address.otherNodes).toEqual(otherNodes)
+    expect((yield* planOf(flags, "log")).address.follows).toBe(follows)
   })
 )
 
