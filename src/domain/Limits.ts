@@ -70,8 +70,8 @@ export const epochRotationMark = 0xff00
 export const revisionMax = 2 ** 48 - 1
 
 /**
- * A restore or an import raises the revision by this much. The old cluster may have issued more revisions
- * after the data was saved, and the new cluster must not reuse them.
+ * A restore, an import or an accepted loss raises the revision by at least this much. The old cluster may
+ * have issued more revisions after the data was saved, and the new cluster must not reuse them.
  */
 export const revisionsAhead = 1_000_000_000
 

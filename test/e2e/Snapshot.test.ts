@@ -89,7 +89,7 @@ describe("a snapshot of an encrypted cluster", () => {
         expect(yield* get("canary-before")).toBe("of phase 0\n")
         expect(yield* get("canary-after")).toBe("sealed\n")
         const put = yield* succeed("kv", "put", "canary-new", "1", ...socketOf(place))
-        expect(Number(put.replace("revision ", ""))).toBe(saved.revision + 1_000_000_001)
+        expect(Number(put.replace("revision ", ""))).toBeGreaterThan(saved.revision + 1e9)
         const invited = json(yield* sealog("member", "invite", "--json", ...socketOf(place)))
         const { join: invitation } = invited as { readonly join: string }
         yield* ProcessCluster.serveAt(joining, [

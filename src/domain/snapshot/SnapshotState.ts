@@ -13,7 +13,7 @@ import type { WrappedKey } from "../encryption/SidecarState.ts"
 import * as WriterRegistry from "../encryption/WriterRegistry.ts"
 import type { ClusterId, GroupId, KeyId, LogIndex, MemberId, Revision } from "../Ids.ts"
 import { invariant } from "../Invariant.ts"
-import { revisionsAhead } from "../Limits.ts"
+import * as FirstRevision from "../kv/FirstRevision.ts"
 import type { Member } from "../members/Member.ts"
 import * as Members from "../members/Members.ts"
 import * as Membership from "../raft/Membership.ts"
@@ -76,6 +76,7 @@ export interface NewLife {
    * keeps that level, so that the data stays readable.
    */
   readonly level: number
+  readonly times: FirstRevision.Times
 }
 
 /**
@@ -85,15 +86,12 @@ export interface NewLife {
  */
 export function begun(
   old: ReplicatedState.ReplicatedState,
-  { clusterId, keepsAccess, keys, level, member }: NewLife
+  { clusterId, keepsAccess, keys, level, member, times }: NewLife
 ): ReplicatedState.ReplicatedState {
   const id = 1 as MemberId
   const newLevel = Math.max(level, old.members.level)
   const state = old.copy()
-  state.applied = {
-    ...old.applied,
-    revision: (old.applied.revision + revisionsAhead) as Revision
-  }
+  state.applied = { ...old.applied, revision: FirstRevision.after(old.applied.revision, times) }
   state.registry = WriterRegistry.empty
   state.members = {
     ...Members.empty,

@@ -15,7 +15,9 @@ export const jsonOf = ({ clients, fingerprint, slots = [] }: Restored): object =
 
 /** Returns the closing lines of the command's text, each after a line break. */
 export const textOf = (restored: Restored): string =>
-  `${encryptionText(restored)}${slotsText(restored)}${clientsText(restored)}`
+  `${revisionText}${encryptionText(restored)}${slotsText(restored)}${clientsText(restored)}`
+
+const revisionText = "\nthe revision has jumped ahead, so fencing numbers need 64 bits"
 
 const encryptionText = ({ isEncrypted }: Restored): string =>
   isEncrypted === true

@@ -7,6 +7,7 @@
  * Proof: `test/e2e/Snapshot.test.ts`, `test/layers/operations/RestoredEncryption.test.ts`.
  */
 
+import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Stream from "effect/Stream"
@@ -22,10 +23,12 @@ import type {
   KeyId,
   LeaseId,
   MemberId,
-  NodeName
+  NodeName,
+  Term
 } from "../../domain/Ids.ts"
 import { invariant } from "../../domain/Invariant.ts"
 import * as RowCheck from "../../domain/integrity/RowCheck.ts"
+import * as FirstRevision from "../../domain/kv/FirstRevision.ts"
 import type { LostKeys } from "../../domain/kv/LostKeys.ts"
 import * as Value from "../../domain/kv/Value.ts"
 import * as Level from "../../domain/level/Level.ts"
@@ -259,7 +262,12 @@ export const restoreHere = Effect.fnUntraced(function* (
   const { encryption, hasKek } = yield* Keystore
   const encrypts = beginSealed === undefined ? hasKek : beginSealed && encryption !== "off"
   const life = { clusterId, member, keepsAccess, encrypts, level: yield* LevelLimit }
-  const begin = yield* Effect.cached(writeState(staging, old, life, createNodeKey))
+  const begin = yield* Effect.cached(
+    Effect.flatMap(Clock.currentTimeMillis, (nowMillis) => {
+      const times = { nowMillis, savedAtMillis: origin?.head.savedAtMillis }
+      return writeState(staging, old, { ...life, times }, createNodeKey)
+    })
+  )
   const loadReading = yield* Effect.cached(readingOf(old))
   const salvage = skipsDamaged === true ? new RestoredRows() : undefined
   yield* report({ _tag: "Step", step: "copy" })
@@ -294,7 +302,7 @@ export const restoreHere = Effect.fnUntraced(function* (
         )
       })
   })
-  const { access, addedIndexCount, level } = yield* begin
+  const { access, addedIndexCount, level, times } = yield* begin
   const of = afterCutover(saved, addedIndexCount)
   if (salvage !== undefined) yield* staging.write(salvage.end(Node.groupId))
   if (encrypts) yield* staging.write([sealsRowOf(plaintextCount)])
@@ -303,7 +311,7 @@ export const restoreHere = Effect.fnUntraced(function* (
   const reader = yield* staging.complete
   yield* Effect.fromResult(SnapshotCheck.check(reader, { groupId: Node.groupId, clusterId, of }))
   yield* report({ _tag: "Step", step: "install" })
-  yield* install(staging, { of, level, record: { nodeName, incarnation, clusterId } })
+  yield* install(staging, { of, level, times, record: { nodeName, incarnation, clusterId } })
   invariant(origin !== undefined, "a snapshot that was read had a head")
   const losses: Pick<Restored, "damagedLeases" | "lost"> = salvage
     ? { lost: salvage.lost, damagedLeases: salvage.damagedLeases }
@@ -372,6 +380,7 @@ const writeState = Effect.fnUntraced(function* (
   const sealing = CopyCheck.readingOf({ ...old, sidecar }, keystore.get)
   return {
     level,
+    times: life.times,
     access: accessOf(old, state, keystore),
     addedIndexCount: state.applied.index - old.applied.index,
     /** Seals a plaintext row of `kv` that has passed its check. */
@@ -438,9 +447,11 @@ const install = Effect.fnUntraced(function* (
   {
     level,
     of: { ceiling: index, cutover, term },
-    record: { clusterId, incarnation, nodeName }
+    record: { clusterId, incarnation, nodeName },
+    times
   }: {
     readonly level: number
+    readonly times: FirstRevision.Times
     readonly of: SnapshotOf
     readonly record: {
       readonly clusterId: ClusterId
@@ -461,7 +472,9 @@ const install = Effect.fnUntraced(function* (
     epochs: new Map(),
     peers: new Map()
   })
-  const hardState = { term, vote: undefined, commit: index }
+  // A leader's term is a fencing number too.
+  const firstTerm = FirstRevision.after(term, times) as number as Term
+  const hardState = { term: firstTerm, vote: undefined, commit: index }
   const { generation } = staging
   yield* store.install(staging, log.install({ index, term, cutover, generation, hardState }))
 })

@@ -19,6 +19,7 @@ const keyOf = (id: number, purpose: WrappedKey["purpose"], cluster: ClusterId): 
   createdIndex: 3 as LogIndex
 })
 const other = "f".repeat(32) as ClusterId
+const times = { nowMillis: 0 }
 const member = {
   nodeName: "new" as NodeName,
   incarnation: "e".repeat(32) as Incarnation,
@@ -32,7 +33,7 @@ it("a cluster restored from a snapshot keeps the old cluster's DEKs, applied ind
   const active = { storage: 5 as KeyId, raft: 6 as KeyId }
   old.sidecar = { ...old.sidecar, keys, active }
   const own = { storage: keyOf(7, "storage", other), raft: keyOf(4, "raft", other) }
-  const begun = { clusterId: other, member, keys: own, level: Level.newest }
+  const begun = { clusterId: other, member, keys: own, level: Level.newest, times }
   const next = SnapshotState.begun(old, { ...begun, keepsAccess: false })
 
   expect(next.applied).toEqual({ index: 9, term: 2, revision: 9 + 1_000_000_000 })
@@ -68,7 +69,7 @@ it.each([true, false])(
     const { members } = old
     const isClosedAfter = (change: Partial<typeof members>): boolean => {
       old.members = { ...members, ...change }
-      return SnapshotState.begun(old, life).members.isClosed
+      return SnapshotState.begun(old, { ...life, times }).members.isClosed
     }
     for (let level = Level.clientGrants; level <= Level.newest; level++) {
       expect(isClosedAfter({ level, access })).toBe(true)
@@ -90,6 +91,8 @@ it.each([true, false])(
       level: Level.newest,
       keepsAccess: false
     }
-    expect(SnapshotState.begun(old, life).members).toMatchObject({ isSealedFromStart })
+    expect(SnapshotState.begun(old, { ...life, times }).members).toMatchObject({
+      isSealedFromStart
+    })
   }
 )

@@ -27,6 +27,7 @@ it.live("a new cluster's slots, clients and fingerprint are named, in text and i
       const kept = yield* run("kept", "--keep-access")
       expect(kept.stdout).toMatch(/open the new cluster: kek, safe \(recovery key\)\. .* is back/)
       expect(kept.stdout).toMatch(/have access: shop\. If a client was removed .* is back/)
+      expect(kept.stdout).toContain("fencing numbers need 64 bits")
       expect(kept.stderr).toBe("")
       const keptJson = Process.json(yield* run("kept-json", "--keep-access", "--json"))
       expect(keptJson).toMatchObject({ slots: ["kek", "safe"], clients: ["shop"] })
