@@ -190,6 +190,8 @@ export class WritesLost extends ReadableError.Tagged("WritesLost")<{
    * instance has gone on with the log. `unconfirmed`: the database did not answer in time.
    */
   readonly record: "stored" | "skipped" | "superseded" | "unconfirmed"
+  /** The value of `--accept-loss` that the next start needs, if the seat shows a loss. */
+  readonly entry: string | undefined
 }> {
   override get message(): string {
     const { last, log, seen } = this.cause

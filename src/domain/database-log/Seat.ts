@@ -74,11 +74,17 @@ export const noticeOf = (body: string): Notice =>
 export const newerOf = (entry: Position, other: Position | undefined): Position =>
   other !== undefined && other.index > entry.index ? other : entry
 
-/** Returns the notice that records a loss in place of `notice`, and keeps a newer entry of that notice. */
+/**
+ * Returns the notice that records a loss in place of `notice`, and keeps a newer entry of that notice. A
+ * record of another term gives way: the database may have returned to the record of a loss that was accepted.
+ */
 export const withLoss = ({ last, lost }: Notice, entry: Position): Notice => ({
   last: newerOf(entry, last),
-  lost: newerOf(entry, lost)
+  lost: lost?.term === entry.term ? newerOf(entry, lost) : entry
 })
+
+/** Names a lost entry for `--accept-loss`. A later loss can have the same index, but not the same term. */
+export const nameOf = ({ index, term }: Position): string => `${index}-${term}`
 
 /** What a standby has seen of the seat. */
 export interface Watch {

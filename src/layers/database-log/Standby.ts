@@ -44,9 +44,10 @@ export interface Instance<E> {
   readonly witness: Witness
   readonly cache: Cache<E> | undefined
   readonly requiresIntactLog: boolean
+  readonly acceptedLoss?: string | undefined
   /** The lost entries that the start has accepted. It is `undefined` until the start's check has passed. */
   accepted: ReadonlyArray<Position> | undefined
-  /** An accepted loss whose record stays in the seat until this process has opened the log. */
+  /** An accepted loss whose record stays in the seat until this process has raised the revision. */
   lost: Position | undefined
   /** Whether its cache has had a mark. The damage may be in the database, so no time heals this. */
   wasDamaged: boolean
@@ -114,27 +115,29 @@ export const awaitSeat = Effect.fnUntraced(function* <C, E>(
 
 /**
  * Checks the entry that this process remembers, and those that the seat names. Even a dead holder's entry was
- * acknowledged. Only a start can accept a loss, and only a loss that the seat names at that time.
+ * acknowledged. Only a start can accept a loss, and only if `acceptedLoss` names the seat's record.
  */
 const requireEntries = Effect.fnUntraced(function* (
   instance: Instance<unknown>,
   notice: Seat.Notice
 ) {
-  const { accepted, requiresIntactLog, witness } = instance
+  const { accepted, acceptedLoss, witness } = instance
   yield* witness.check
+  const named = notice.lost ?? notice.last
+  const isNamed = named !== undefined && Seat.nameOf(named) === acceptedLoss
   const missing: Array<Position> = []
   for (const entry of [notice.last, notice.lost]) {
     if (entry === undefined) continue
-    const isAccepted = accepted?.some((other) => isSamePosition(other, entry)) ?? !requiresIntactLog
+    const isAccepted = accepted?.some((other) => isSamePosition(other, entry)) ?? isNamed
     yield* Effect.catchTag(witness.learn(entry), "SharedLogRolledBack", (loss) =>
       isAccepted ? Effect.succeed(missing.push(entry)) : Effect.fail(loss)
     )
   }
-  instance.lost = missing[0] && Seat.newerOf(missing[0], missing[1])
+  instance.lost = missing.at(-1)
   instance.accepted ??= missing
   if (accepted !== undefined || instance.lost === undefined) return
   yield* Effect.logWarning(
-    `the database has lost acknowledged writes of the log ${witness.log.name}, up to entry ${instance.lost.index} at least. This start accepts the loss if it opens the log; --require-intact-log would refuse it`
+    `the database has lost acknowledged writes of the log ${witness.log.name}, up to entry ${instance.lost.index} at least. This start accepts the loss. Remove again any client or KEK that the lost writes had removed`
   )
 })
 

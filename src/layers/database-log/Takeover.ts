@@ -5,10 +5,12 @@
  * Proof: `test/layers/database-log/Takeover.test.ts`, `test/layers/database-log/TakeoverSeeds.test.ts`.
  */
 import * as Cause from "effect/Cause"
+import * as Clock from "effect/Clock"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import * as Layer from "effect/Layer"
+import * as Schedule from "effect/Schedule"
 import type * as Scope from "effect/Scope"
 import {
   SeatLost,
@@ -19,33 +21,38 @@ import {
   WritesLost
 } from "../../domain/database-log/Errors.ts"
 import * as Seat from "../../domain/database-log/Seat.ts"
+import * as FirstRevision from "../../domain/kv/FirstRevision.ts"
 import type { Position } from "../../domain/raft/Position.ts"
 import { CacheWatch, type Watched } from "../../services/database-log/CacheWatch.ts"
-import type { SeatStore } from "../../services/database-log/SeatStore.ts"
+import { SeatStore } from "../../services/database-log/SeatStore.ts"
 import { SharedLead } from "../../services/database-log/SharedLead.ts"
 import { SharedLog } from "../../services/database-log/SharedLog.ts"
 import type { Keystore } from "../../services/encryption/Keystore.ts"
+import { AppliedState } from "../../services/engine/AppliedState.ts"
 import { DamageMark } from "../../services/integrity/DamageMark.ts"
 import { NodeStatus } from "../../services/node/NodeStatus.ts"
+import { KvStore } from "../../services/requests/KvStore.ts"
 import * as MonotonicClock from "../runtime/MonotonicClock.ts"
 import * as Periodic from "../runtime/Periodic.ts"
 import * as RunningClock from "../runtime/RunningClock.ts"
 import { IsUrgent } from "../runtime/UrgentWarning.ts"
 import * as TelemetryLive from "../telemetry/TelemetryLive.ts"
 import * as OpeningProgress from "./OpeningProgress.ts"
-import { newHead } from "./Rules.ts"
+import { isSamePosition, newHead } from "./Rules.ts"
 import * as SeatNotice from "./SeatNotice.ts"
 import * as SeatTurn from "./SeatTurn.ts"
 import * as Standby from "./Standby.ts"
 import * as Witness from "./Witness.ts"
 
-type NodeServices = SeatNotice.Needs | NodeStatus | SharedLead
+type NodeServices = SeatNotice.Needs | KvStore | NodeStatus | SharedLead
 
 export interface Options<C> {
   /** Without a cache, the state is in memory. */
   readonly cache: Standby.Cache<C> | undefined
-  /** If false, a start creates a missing log, and accepts a recorded loss. */
+  /** If false, a start creates a missing log. */
   readonly requiresIntactLog: boolean
+  /** The `Seat.nameOf` of the one recorded loss that a start accepts. */
+  readonly acceptedLoss?: string | undefined
 }
 
 /** What an instance brings to one turn. */
@@ -66,7 +73,7 @@ export interface Held<A> {
 /** Waits for the seat, and opens the node. The instance holds both until the scope closes. */
 export type TakeOver<C> = <A, E>(
   candidate: Candidate<A, E>
-) => Effect.Effect<Held<A>, C | E | SeatLost | Standby.Failure, Scope.Scope>
+) => Effect.Effect<Held<A>, C | E | RaiseFailure | SeatLost | Standby.Failure, Scope.Scope>
 
 /** Runs `serve` once for each turn. Fails after a loss, or if another turn would not cure `serve`'s error. */
 export const run = Effect.fnUntraced(function* <C, E extends Error>(
@@ -97,14 +104,14 @@ const endTurn = Effect.fnUntraced(function* <E extends Error>(
   instance: Standby.Instance<unknown>,
   turn: SeatTurn.Turn,
   cause: Cause.Cause<E>
-): Effect.fn.Return<void, E | WritesLost> {
+): Effect.fn.Return<void, E | WritesLost, SeatStore> {
   const errors = causesOf(Cause.squash(cause))
   const loss = yield* lossAmong(errors, instance.witness)
   const leave = turn.leave(Standby.noticeOf(instance))
   if (loss !== undefined) {
     const record = yield* recordLoss(instance, turn, loss)
     if (record === "superseded") yield* leave
-    return yield* new WritesLost({ cause: loss, record })
+    return yield* new WritesLost({ cause: loss, record, entry: yield* entryToAccept(loss) })
   }
   if (!errors.some(isPassing)) return yield* Effect.andThen(leave, Effect.failCause(cause))
   // The seat is left to lapse. That slows a fight with a program that knows no seats.
@@ -143,6 +150,14 @@ function recordLoss(
   const hasGoneOn = last.index >= seen.index || last.term > seen.term
   return hasGoneOn ? Effect.succeed("superseded") : turn.record(seen as Position)
 }
+
+/** Another instance may have recorded a newer entry than this process knows, so the seat decides. */
+const entryToAccept = Effect.fnUntraced(function* ({ seen }: SharedLogRolledBack) {
+  const body = yield* Effect.orElseSucceed((yield* SeatStore).read, () => Seat.absent)
+  const { last, lost } = Seat.noticeOf(body)
+  const entry = lost ?? (last && isSamePosition(last, seen as Position) ? last : undefined)
+  return entry && Seat.nameOf(entry)
+})
 
 const hold = Effect.fnUntraced(function* <A, C, E>(
   instance: Standby.Instance<C>,
@@ -194,7 +209,9 @@ const hold = Effect.fnUntraced(function* <A, C, E>(
   )
   const node = yield* Effect.raceAllFirst([opening, ousted, urgently(report)])
   const own: Context.Context<NodeServices> = node
-  if (Context.get(own, NodeStatus).read().halted === undefined) {
+  const isRunning = () => Context.get(own, NodeStatus).read().halted === undefined
+  if (instance.lost !== undefined) yield* Effect.raceFirst(raiseRevision(own, isRunning), ousted)
+  if (isRunning()) {
     ofNode = Effect.map(SeatNotice.of(own), (fields) => {
       if (Context.get(own, DamageMark).current() !== undefined) instance.wasDamaged = true
       else if (fields.offer?.isDamaged) wasStuck = true
@@ -209,6 +226,22 @@ const hold = Effect.fnUntraced(function* <A, C, E>(
   const confirm = Effect.ignore(Context.get(own, SharedLead).confirmed)
   yield* Effect.provideContext(Periodic.every("confirmation", Seat.beatMillis, confirm), own)
   return { node, ousted }
+})
+
+type RaiseFailure = Effect.Error<ReturnType<Required<KvStore["Service"]>["raiseRevision"]>>
+
+/** Skips the revisions of the lost writes. The node's caller reports a halt. */
+const raiseRevision = Effect.fnUntraced(function* (
+  node: Context.Context<NodeServices>,
+  isRunning: () => boolean
+): Effect.fn.Return<void, RaiseFailure> {
+  const nowMillis = yield* Clock.currentTimeMillis
+  const atLeast = FirstRevision.after(Context.get(node, AppliedState).revision, { nowMillis })
+  // A new leader must register before it seals an entry.
+  yield* Context.get(node, KvStore).raiseRevision!(atLeast).pipe(
+    Effect.retry({ while: isRunning, schedule: Schedule.spaced(Seat.pollMillis), times: 40 }),
+    Effect.catch((failure) => (isRunning() ? Effect.fail(failure) : Effect.void))
+  )
 })
 
 const urgently = Effect.provideService(IsUrgent, true)

@@ -131,6 +131,12 @@ export class Service {
     return Seat.noticeOf(this.seat)
   }
 
+  /** The options of a start that accepts the recorded loss. */
+  get accepting() {
+    const { lost } = this.notice
+    return { acceptedLoss: lost && `${lost.index}-${lost.term}` }
+  }
+
   /** Returns the function that puts the database back to this moment. */
   backup() {
     const moment = this.database.moment()
@@ -160,9 +166,16 @@ export class Service {
   readonly holder = (options = {}) => Effect.flatMap(this.start(options), ({ serves }) => serves)
   readonly standby = (options = {}) => Effect.flatMap(this.start(options), ({ waits }) => waits)
 
-  start({ cache = {}, kekValue = 7, requiresIntactLog = false, ...fields } = {}) {
+  start({
+    cache = {},
+    kekValue = 7,
+    requiresIntactLog = false,
+    acceptedLoss = undefined,
+    ...fields
+  } = {}) {
     const instance = Object.assign(new Instance(), fields)
     const options = {
+      acceptedLoss,
       requiresIntactLog,
       cache: { last: undefined, empty: Effect.void, freeBytes: () => instance.freeBytes, ...cache }
     }

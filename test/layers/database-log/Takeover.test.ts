@@ -7,6 +7,7 @@ import * as Effect from "effect/Effect"
 import * as Latch from "effect/Latch"
 import { describe, expect, onTestFinished, it as test } from "vitest"
 import * as Cache from "../../../src/layers/command/serve/Cache.ts"
+import { AppliedState } from "../../../src/services/engine/AppliedState.ts"
 import { DamageMark } from "../../../src/services/integrity/DamageMark.ts"
 import { gibibyte, simulate } from "./SimulatedService.ts"
 
@@ -92,7 +93,7 @@ describe("the cache of a standby", () => {
   it("stays if it has lost writes, and its start records nothing", function* (service) {
     const { head } = yield* recordedLoss(service)
     const { cache, files } = filled({ ...head.last, term: 2 ** 40 })
-    const accepting = yield* service.holder()
+    const accepting = yield* service.holder(service.accepting)
     yield* expectLoss(yield* service.start({ cache }), "skipped")
     yield* accepting.stop
     yield* expectLoss(yield* service.start({ cache }), "skipped")
@@ -203,7 +204,7 @@ describe("a loss is not recorded", () => {
     yield* frozen.awake.close
     restore()
     yield* expectLoss(first, "stored")
-    return { frozen, accepting: yield* service.holder() }
+    return { frozen, accepting: yield* service.holder(service.accepting) }
   }
 
   it("by a frozen standby that wakes beside the holder that has accepted it", function* (service) {
@@ -239,38 +240,96 @@ describe("a loss is not recorded", () => {
   })
 })
 
-describe("an instance that requires an intact log", () => {
-  it("refuses a recorded loss until another start has opened the log", function* (service) {
+describe("a recorded loss", () => {
+  it("stops every start until a start that names it has opened the log", function* (service) {
     yield* recordedLoss(service)
     const before = service.database.read("log")
-    yield* expectLoss(yield* service.start(intact), "skipped")
+    const { acceptedLoss } = service.accepting
+    for (const options of [{}, intact, { acceptedLoss: `${service.notice.lost.index}` }]) {
+      const error = yield* (yield* service.start(options)).ends
+      expect(error).toMatchObject({ _tag: "WritesLost", record: "skipped", entry: acceptedLoss })
+    }
     expect(service.database.read("log")).toBe(before)
 
-    const wrong = yield* service.start({ kekValue: 8 })
+    const wrong = yield* service.start({ acceptedLoss, kekValue: 8 })
     expect((yield* wrong.ends).message).toContain("KEK")
-    yield* expectLoss(yield* service.start(intact), "skipped")
+    yield* expectLoss(yield* service.start(), "skipped")
 
     service.wrapLog = (log) => ({ ...log, lead: () => Effect.never })
-    const killed = yield* service.start()
+    const killed = yield* service.start({ acceptedLoss })
     yield* Effect.andThen(pass(0.5), killed.kill)
     expect(killed.turnCount).toBe(1)
     service.wrapLog = (log) => log
-    yield* expectLoss(yield* service.start(intact), "skipped")
+    yield* expectLoss(yield* service.start(), "skipped")
 
-    const accepting = yield* service.holder()
+    const accepting = yield* service.holder({ ...intact, acceptedLoss })
     expect(accepting.warnings).toContain("accepts the loss")
     yield* accepting.kill
-    expect((yield* service.holder(intact)).warnings).toBe("")
+    expect((yield* service.holder()).warnings).toBe("")
   })
 
-  it("serves once the complete log is back, even if the record has stayed", function* (service) {
+  it("stops nothing once the complete log is back, even if the record has stayed", function* (service) {
     const complete = yield* recordedLoss(service)
     const records = new Map(complete.records).set("seat", Buffer.from(service.seat))
     service.database.write("log", { ...complete, records })
-    expect(yield* (yield* service.holder(intact)).get("h")).toBe("1")
+    expect(yield* (yield* service.holder()).get("h")).toBe("1")
     expect(service.notice.lost).toBeUndefined()
   })
 
+  it("is accepted by two starts together, which accept no later loss", function* (service) {
+    yield* recordedLoss(service)
+    const both = yield* Effect.all([
+      service.start(service.accepting),
+      service.start(service.accepting)
+    ])
+    yield* pass(3)
+    expect(both.map(({ isFit }) => isFit)).toEqual([true, true])
+    const restore = service.backup()
+    yield* both.find(({ node }) => node !== undefined).put("z")
+    restore()
+    for (const instance of both) yield* expectLoss(instance, "stored")
+  })
+
+  it("is not accepted by the name of an earlier loss at the same index", function* (service) {
+    yield* (yield* service.holder()).stop
+    const restore = service.backup()
+    const loseEntry20 = function* (options) {
+      const holder = yield* service.holder(options)
+      while (service.head.last.index < 20) yield* holder.put("a")
+      restore()
+      yield* expectLoss(holder, "stored")
+      expect(service.notice.lost.index).toBe(20)
+      expect(holder.error.entry).toBe(service.accepting.acceptedLoss)
+    }
+    yield* loseEntry20({})
+    const first = service.accepting
+    yield* loseEntry20(first)
+    yield* expectLoss(yield* service.start(first), "skipped")
+  })
+
+  it("is not accepted by an earlier name if the database returns to that earlier record", function* (service) {
+    yield* recordedLoss(service)
+    const [first, restore] = [service.accepting, service.backup()]
+    const holder = yield* service.holder(first)
+    yield* holder.put("a")
+    restore()
+    yield* expectLoss(holder, "stored")
+    yield* expectLoss(yield* service.start(first), "skipped")
+  })
+
+  it("raises the revision once, before the accepting holder serves", function* (service) {
+    yield* recordedLoss(service)
+    const { accepting } = service
+    const revisionOf = ({ node }) => Context.get(node, AppliedState).revision
+    const holder = yield* service.holder(accepting)
+    const raised = revisionOf(holder)
+    expect(raised).toBeGreaterThanOrEqual(1e9)
+    yield* holder.stop
+    expect(revisionOf(yield* service.holder(accepting))).toBe(raised)
+  })
+})
+
+describe("an instance that requires an intact log", () => {
   it("refuses a missing log, and writes nothing", function* (service) {
     expect((yield* (yield* service.start(intact)).ends)._tag).toBe("SharedLogMissing")
     expect(service.database.version).toBe(0)
@@ -283,17 +342,6 @@ describe("an instance that requires no intact log", () => {
     expect(first.warnings).toContain("creates an empty log")
     yield* first.kill
     expect((yield* service.holder()).warnings).toBe("")
-  })
-
-  it("accepts a recorded loss together with another start, but no later loss", function* (service) {
-    yield* recordedLoss(service)
-    const both = yield* Effect.all([service.start(), service.start()])
-    yield* pass(3)
-    expect(both.map(({ isFit }) => isFit)).toEqual([true, true])
-    const restore = service.backup()
-    yield* both.find(({ node }) => node !== undefined).put("z")
-    restore()
-    for (const instance of both) yield* expectLoss(instance, "stored")
   })
 })
 

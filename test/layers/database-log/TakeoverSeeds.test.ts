@@ -100,7 +100,7 @@ function* story(service: Service, hasRollback: boolean) {
   expect(unexpected, "a sound database ends no instance").toEqual([])
   if (errors().some(({ record }) => record === "stored"))
     expect(holders().length, "nothing serves after a recorded loss").toBe(0)
-  if (errors().length > 0) instances.push(yield* service.start())
+  if (errors().length > 0) instances.push(yield* service.start(service.accepting))
   yield* Effect.sleep(1.5 * Seat.lifetimeMillis)
   const { lead } = service.head
   yield* Effect.sleep(1.5 * Seat.lifetimeMillis)
