@@ -81,14 +81,16 @@ describe("a service on PostgreSQL", () => {
     const restore = yield* moment
     yield* succeed("kv", "put", "late", "2")
     yield* restore
-    expect(yield* expectLoss(first)).toContain("recorded in the database. Stop every instance")
+    const refusal = yield* expectLoss(first)
+    expect(refusal).toContain("recorded in the database. Stop every instance")
+    const [flag, entry] = /--accept-loss ([\d-]+)/.exec(refusal)!
     second.kill("SIGCONT")
     yield* expectLoss(second)
-    yield* expectLoss(yield* start(1, [...kek, "--require-intact-log"]))
+    expect(yield* expectLoss(yield* start(1, kek))).toContain(flag)
 
     // The cache survives a start on a free seat, and a start beside a holder that has accepted the loss.
-    yield* expectLoss(yield* start(0, cached))
-    const accepting = yield* holder(1, kek)
+    expect(yield* expectLoss(yield* start(0, cached))).toContain(flag)
+    const accepting = yield* holder(1, [...kek, "--require-intact-log", "--accept-loss", entry!])
     yield* accepting.said(/This start accepts the loss/)
     for (const key of ["x", "y", "z"]) yield* succeed("kv", "put", key, "3")
     expect(yield* expectLoss(yield* start(0, cached))).toContain("If you have already accepted")

@@ -305,10 +305,16 @@ export const beginInPlaintext = Flag.Boolean("begin-in-plaintext").pipe(
 
 export const requireIntactLog: Flag.Flag<boolean> = Flag.Boolean("require-intact-log").pipe(
   Flag.withFallbackConfig(Config.Boolean(variableOf("require-intact-log"))),
-  Flag.withDescription(
-    "With --database, exit if the log is missing, or is known to have lost writes"
-  ),
+  Flag.withDescription("With --database, exit if the log is missing, instead of creating it"),
   Flag.withDefault(false)
+)
+
+export const acceptLoss: Flag.Flag<string | undefined> = textFlag("accept-loss").pipe(
+  Flag.withMetavar("ENTRY"),
+  Flag.withDescription(
+    "With --database, accept the one loss of writes that the error names by ENTRY"
+  ),
+  Flag.withDefault(undefined)
 )
 
 /** This flag has no environment variable, because it is meant for one start. */

@@ -33,6 +33,7 @@ export const command = Command.make(
     database: Flag.optional(DatabaseFlags.database),
     ...DatabaseFlags.others,
     requiresIntactLog: Flags.requireIntactLog,
+    acceptedLoss: Flags.acceptLoss,
     listen: Flags.listen,
     advertise: Flags.advertise,
     allowLocalUsers: Flags.allowLocalUsers,
@@ -104,8 +105,10 @@ function placeOf(
 ): Effect.Effect<InDatabase | OnDisk, CliError.ShowHelp | DatabaseRefused> {
   const { database, databaseLog, databasePasswordFile, directory, nodeName, requiresIntactLog } =
     flags
+  const { acceptedLoss } = flags
   if (database !== undefined) {
     return Effect.succeed({
+      acceptedLoss,
       database,
       databaseLog,
       databasePasswordFile,
@@ -118,6 +121,7 @@ function placeOf(
     Object.entries({
       "database-log": databaseLog !== undefined,
       "database-password-file": databasePasswordFile !== undefined,
+      "accept-loss": acceptedLoss !== undefined,
       "require-intact-log": requiresIntactLog
     }).find(([, isGiven]) => isGiven) ?? []
   if (flag !== undefined) {

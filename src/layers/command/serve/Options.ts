@@ -18,6 +18,7 @@ export interface OnDisk {
 
 export interface InDatabase extends DatabaseFlags {
   readonly requiresIntactLog: boolean
+  readonly acceptedLoss: string | undefined
   /** Without a directory, the state is in memory, and the node has no `SOCKET`. */
   readonly directory: string | undefined
   /** It names only the traces. The node's name belongs to the log. */
