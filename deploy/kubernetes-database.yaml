@@ -69,7 +69,7 @@ spec:
               valueFrom: { fieldRef: { fieldPath: metadata.namespace } }
             - name: SEALOG_DATABASE
               valueFrom: { secretKeyRef: { name: sealog-database, key: url } }
-            # Kubernetes restarts an instance after every exit code, also after a loss of writes.
+            # A mistyped database or log name must not give an empty store.
             - { name: SEALOG_REQUIRE_INTACT_LOG, value: "true" }
             - { name: SEALOG_LISTEN, value: "0.0.0.0:7070" }
             # Access files get this address, so it must outlast the pod.
