@@ -222,7 +222,7 @@ const jobs: Record<string, Job> = {
       expect(Buffer.concat(pieces).length).toBeGreaterThan(oldKeys.length * value.length)
     })
   },
-  "an export whose view a scrub closes": {
+  "a stale export whose view a scrub closes": {
     run: Effect.fnUntraced(function* (scene) {
       const compact = yield* Effect.cached(
         Effect.andThen(runProcedure(NodeProcedures.compact()), Effect.sleep(200)).pipe(
@@ -236,7 +236,11 @@ const jobs: Record<string, Job> = {
           keys.push(...entries.map(({ key }) => Buffer.from(key).toString()))
           return compact
         })
-      const summary = yield* KvExport.toWriter({ range }, "the test", () => Effect.void)
+      const summary = yield* KvExport.toWriter(
+        { range, isStale: true },
+        "the test",
+        () => Effect.void
+      )
       expect(summary.lastRevision).toBeGreaterThan(summary.firstRevision)
       expect(keys).toEqual(expect.arrayContaining(oldKeys))
       expect(summary.count).toBe(new Set(keys).size)
