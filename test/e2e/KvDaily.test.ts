@@ -80,3 +80,23 @@ it.live(
       }
     })
 )
+
+it.live("`kv range` lists every key, unless it is given a limit or a continuation", () =>
+  Effect.gen(function* () {
+    const range = ["kv", "range", ...(yield* filled(2_000, "v"))]
+    const keys = Array.from({ length: 2_000 }, (_, key) => `k${`${key}`.padStart(4, "0")}`)
+    const linesOf = (...flags: Array<string>) =>
+      Effect.map(succeed(...range, ...flags), (text) => text.trimEnd().split("\n"))
+    expect(yield* linesOf()).toEqual(keys.map((key) => `${key}\tv`))
+    expect(yield* linesOf("--keys-only", "--reverse")).toEqual(keys.toReversed())
+    // A script that follows continuations must get one result, which ends its loop.
+    const [line, ...others] = yield* linesOf("--json")
+    const { entries, ...rest } = JSON.parse(line!) as { entries: Array<{ key: string }> }
+    expect(entries.map(({ key }) => key)).toEqual(keys)
+    expect([rest, others]).toEqual([{ revision: expect.any(Number), isComplete: true }, []])
+    const continuation = Buffer.from(keys[0]!).toString("base64")
+    const page = yield* sealog(...range, "--keys-only", "--continuation", continuation)
+    expect(page.stdout).toBe(`${keys.slice(1, 1_001).join("\n")}\n`)
+    expect(page.stderr).toContain("more keys remain")
+  })
+)

@@ -60,13 +60,13 @@ const write = (stream: Output, content: string | Uint8Array) =>
     })
   })
 
-/** Writes lines to stdout. Returns false if the reader has closed the pipe, so that a command can stop. */
+/** Writes text to stdout. Returns false if the reader has closed the pipe, so that a command can stop. */
+export const text = (content: string): Effect.Effect<boolean, OutputFailure> =>
+  Effect.flatMap(CommandProcess, ({ stdout }) => write(stdout, PrintableText.lines(content)))
+
+/** Like `text`, for whole lines. */
 export const lines = (texts: ReadonlyArray<string>): Effect.Effect<boolean, OutputFailure> =>
-  Effect.flatMap(CommandProcess, ({ stdout }) =>
-    texts.length === 0
-      ? Effect.succeed(true)
-      : write(stdout, `${PrintableText.lines(texts.join("\n"))}\n`)
-  )
+  texts.length === 0 ? Effect.succeed(true) : text(`${texts.join("\n")}\n`)
 
 /** Writes one line to stdout. */
 export const line = (text: string): Effect.Effect<void, OutputFailure> =>
