@@ -78,28 +78,37 @@ const make = Effect.gen(function* () {
       calls.ask(id, (member) => member.CheckScan())
     )
     const rowCount = mark.unlessDamaged(() => store.sizeOf(...RowCheck.tables).rowCount) ?? 0
-    const viewOf = yield* beginPass
-    const run = yield* compare(listed, wasConfirmed, {
-      viewOf: (table, seenCount) => viewOf(table, seenCount, true),
-      afterPage: (seenCount) => {
-        passes.comparison = { seenCount, rowCount }
-        return Effect.yieldNow
-      }
-    })
-    const healths = yield* calls.healths
-    const members = scans.map(({ answer, member: [id, { nodeName }] }) =>
-      resultOf({ id, nodeName }, answer, run, healths.get(id))
+    const run = yield* Effect.scoped(
+      Effect.flatMap(beginPass, (viewOf) =>
+        compare(listed, wasConfirmed, {
+          viewOf: (table, seenCount) => viewOf(table, seenCount, true),
+          afterPage: (seenCount) => {
+            passes.comparison = { seenCount, rowCount }
+            return Effect.yieldNow
+          }
+        })
+      )
     )
+    const healths = yield* calls.healths
+    // A member's own check covers every row of that member.
+    const otherResults: Array<CheckedMember> = []
+    for (const id of run.unsure) {
+      if (run.absent.has(id)) continue
+      const other = yield* Effect.result(calls.checkAt(id))
+      if (Result.isFailure(other)) run.absent.set(id, other.failure.message)
+      else otherResults.push(...other.success.members.filter(({ result }) => result !== "clean"))
+    }
+    const members = scans.map(({ answer, member: [id, { nodeName }] }) => {
+      const first = resultOf({ id, nodeName }, answer, run, healths.get(id))
+      const second = otherResults.find((member) => member.id === id)
+      return first.result === "clean" ? (second ?? first) : first
+    })
     const isConfirmed =
       wasConfirmed && [...applied.members.byId.keys()].every((id) => listed.byId.has(id))
     const isClean = isConfirmed && members.every(({ result }) => result === "clean")
     const { comparedCount, writtenCount } = run
     return { isClean, isConfirmed, comparedCount, writtenCount, members } satisfies ClusterCheck
-  }).pipe(
-    Effect.scoped,
-    Effect.ensuring(Effect.sync(() => delete passes.comparison)),
-    checkLock.withPermit
-  )
+  }).pipe(Effect.ensuring(Effect.sync(() => delete passes.comparison)), checkLock.withPermit)
 
   const checkSlowly = Effect.gen(function* () {
     if (walkRisk() !== undefined) return

@@ -4,6 +4,7 @@
  */
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
+import * as RcMap from "effect/RcMap"
 import * as Semaphore from "effect/Semaphore"
 import type { Scanned } from "../../domain/api/CheckApi.ts"
 import { RecordCorrupted } from "../../domain/bytes/Errors.ts"
@@ -188,6 +189,19 @@ const makeComparisons = Effect.gen(function* () {
   // A program's own machine may be nondeterministic. A rebuild would hide that, and not cure it.
   const isDeterministic = (yield* StateMachine).apply === KvMachine.apply
   const comparisons = new Map<string, Comparison>()
+  const openView = yield* TableEnd.makeOpenView
+  /** The view of each comparison that must pass a writer. It outlasts the wait for the slowest member. */
+  const views = yield* RcMap.make({
+    lookup: (_id: string) => openView,
+    idleTimeToLive: 4 * readTimeoutMillis,
+    capacity: comparisonsMax
+  })
+  const nextKeyOf = ({ from, id, table }: PageDigests.Request) =>
+    RcMap.get(views, id).pipe(
+      Effect.orElseSucceed(() => undefined),
+      Effect.map((view) => ({ key: StateScan.keyAfter(table, from, view) })),
+      Effect.scoped
+    )
 
   const end = (id: string) => {
     comparisons.get(id)?.stopWatching()
@@ -218,19 +232,21 @@ const makeComparisons = Effect.gen(function* () {
       if (Option.isNone(reached) || walkRisk() === "proven") return undefined
       const answer = mark.unlessDamaged(() => answerOf(request))
       if (answer?.page?.digests.includes(PageDigests.damaged)) mark.set("read")
-      return answer
+      return answer && request.wantsNextKey
+        ? { ...answer, next: yield* nextKeyOf(request) }
+        : answer
     }),
-    CheckVerdict: ({ id, verdict }) =>
-      Effect.suspend(() => {
-        const comparison = comparisons.get(id)
-        end(id)
-        const isCurrent =
-          comparison !== undefined &&
-          mark.unlessDamaged(() => comparison.firstFile === store.writtenAnew())
-        if (!isCurrent || verdict === undefined) return Effect.void
-        if (verdict === "equal") mark.clear("differs")
-        else mark.set(isDeterministic ? verdict : "differs")
-        return mark.current() === undefined ? scrub.addChecksums : Effect.void
-      })
+    CheckVerdict: Effect.fnUntraced(function* ({ id, verdict }) {
+      yield* RcMap.invalidate(views, id)
+      const comparison = comparisons.get(id)
+      end(id)
+      const isCurrent =
+        comparison !== undefined &&
+        mark.unlessDamaged(() => comparison.firstFile === store.writtenAnew())
+      if (!isCurrent || verdict === undefined) return
+      if (verdict === "equal") mark.clear("differs")
+      else mark.set(isDeterministic ? verdict : "differs")
+      if (mark.current() === undefined) yield* scrub.addChecksums
+    })
   } satisfies Pick<MemberCheck, "CheckPage" | "CheckVerdict">
 })

@@ -185,6 +185,46 @@ describe("the integrity check of a cluster", () => {
     })
   )
 
+  it.effect.each([
+    { release: "this", lacking: "none" },
+    { release: "this", lacking: "the leader" },
+    { release: "this", lacking: "the leader and another member" },
+    { release: "1.13.0", lacking: "none" },
+    { release: "1.13.0", lacking: "the leader and another member" }
+  ])(
+    "compares the row behind a faster writer; missing on: $lacking; release of one member: $release",
+    ({ lacking, release }) =>
+      Effect.gen(function* () {
+        const { alter, at, check, cluster, followers, leader } = yield* filled(false)
+        yield* inTime(at(leader, put("z", "last")))
+        for (const name of founders) yield* inTime(cluster.engine(name).readIndex)
+        if (lacking !== "none") alter(leader, "z", () => undefined)
+        if (lacking.includes("another")) alter(followers[0], "z", () => undefined)
+        let count = 0
+        const burst = Effect.suspend(() => {
+          expect(count, "the check must end").toBeLessThan(60_000)
+          const puts = Array.from({ length: 600 }, () => put(`m${1e6 + count++}`, ""))
+          return at(leader, Effect.all(puts, { concurrency: "unbounded" }))
+        })
+        const { own } = Context.get(cluster.services(followers[1]), Integrity)
+        const { CheckPage } = own
+        const { memberId } = Context.get(cluster.services(leader), Boot)
+        const isLeaders = (id: string) => id.startsWith(`${memberId} `)
+        Object.assign(own, {
+          CheckPage: (request) => {
+            if (request.table !== "kv" || !isLeaders(request.id)) return CheckPage(request)
+            const known = release === "this" ? request : { ...request, wantsNextKey: undefined }
+            return Effect.tap(CheckPage(known), Effect.orDie(burst))
+          }
+        } satisfies Partial<typeof own>)
+        const { byName, isClean } = yield* check()
+        const named = founders.filter((name) => byName[name]!.includes("kv/z"))
+        const wrong = { none: [], "the leader": [leader] }[lacking] ?? [followers[1]]
+        expect([isClean, named]).toEqual([lacking === "none", wrong])
+      }),
+    120_000
+  )
+
   it.effect("stops no member if each differs from the majority in a different row", () =>
     Effect.gen(function* () {
       const { alter, check, halted, markOf } = yield* filled(false)
