@@ -101,11 +101,16 @@ export function apply(
   command: Expire | KeepHistory | LeaseCommand | RaiseRevision,
   index: LogIndex
 ): AppliedOutcome {
-  const { groupId, state, transaction } = changing
+  const { feed, groupId, state, transaction } = changing
   switch (command._tag) {
     case "KeepHistory": {
       const { revision } = state.applied
-      state.history = History.kept(state.history, command, { index, revision })
+      const previous = state.history
+      state.history = History.kept(previous, command, { index, revision })
+      if (History.isKept(previous) && command.bytesMax === 0) {
+        const dropped = { since: previous.since, until: state.history.since }
+        feed.backlog.stage(transaction, dropped, feed.since)
+      }
       return { _tag: "HistoryKept" }
     }
     case "RaiseRevision":

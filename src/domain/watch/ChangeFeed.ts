@@ -9,21 +9,10 @@
 import type { Revision } from "../Ids.ts"
 import type * as Span from "../kv/Span.ts"
 import * as Limits from "../Limits.ts"
-import type { ChangeSet } from "./Change.ts"
+import { Backlog } from "./Backlog.ts"
+import { copyOf, type FedChanges, memoryBytesOf, placeOf } from "./FedChanges.ts"
 import * as HistoryRecord from "./HistoryRecord.ts"
-import type { NotedRow } from "./NotedChanges.ts"
 import { WatcherIndex } from "./WatcherIndex.ts"
-
-/** The changes of one request. */
-export interface FedChanges {
-  readonly revision: Revision
-  readonly rows: ReadonlyArray<NotedRow>
-  /**
-   * A cache of `rows` in decoded form, so that the rows are decoded only once. A watcher uses this cache if
-   * its key range covers all of the rows.
-   */
-  opened?: ChangeSet
-}
 
 /**
  * Receives the revision (see {@link WatcherIndex}), and `place`, the number of watchers that the same
@@ -38,6 +27,7 @@ export const bytesMax = 8 * Limits.mebibyte
 export class ChangeFeed {
   /** The feed holds every change at this revision or later. */
   since: Revision
+  readonly backlog = new Backlog()
   private changes: Array<FedChanges> = []
   private bytes = 0
   /** The number of bytes added to the history since the last time that all watchers were woken. */
@@ -86,6 +76,7 @@ export class ChangeFeed {
    */
   noteGap(revision: Revision): void {
     this.stagedGap = revision
+    this.backlog.unstage()
     // The history dropped the earlier changes of this commit when it was turned off.
     if (this.stagedChanges.length > 0) this.stagedChanges = []
   }
@@ -95,6 +86,7 @@ export class ChangeFeed {
     this.stagedChanges = []
     this.stagedKeys = []
     this.stagedGap = undefined
+    this.backlog.unstage()
   }
 
   /**
@@ -109,9 +101,13 @@ export class ChangeFeed {
     this.stagedGap = undefined
     if (stagedGap !== undefined) {
       this.dropBefore((stagedGap + 1) as Revision)
+      this.backlog.clear()
       this.interests.wakeAll(undefined)
     }
     if (this.stagedChanges.length > 0) this.publish(historyBytesMax)
+    const restartedAt = this.backlog.commit()
+    // An idle watcher must move to the history's new start, or its client could not resume.
+    if (restartedAt !== undefined) this.interests.wakeAll(restartedAt)
     if (this.stagedKeys.length > 0) notify(this.keyWaits, this.stagedKeys.splice(0))
     this.wakePending()
   }
@@ -121,7 +117,10 @@ export class ChangeFeed {
     this.stagedChanges = []
     const next = (stagedChanges.at(-1)!.revision + 1) as Revision
     notify(this.interests, stagedChanges)
-    for (const changes of stagedChanges) this.unmarkedBytes += bytesOf(changes)
+    let bytes = 0
+    for (const changes of stagedChanges) bytes += bytesOf(changes)
+    this.unmarkedBytes += bytes
+    this.backlog.age(bytes, historyBytesMax)
     if (this.unmarkedBytes >= historyBytesMax / 4) {
       this.unmarkedBytes = 0
       this.interests.wakeAll(next)
@@ -154,6 +153,7 @@ export class ChangeFeed {
     this.since = since
     this.changes = []
     this.bytes = 0
+    this.backlog.clear()
     this.wakeAll()
   }
 
@@ -167,7 +167,7 @@ export class ChangeFeed {
   dropBefore(since: Revision): void {
     if (since <= this.since) return
     this.since = since
-    for (const changes of this.changes.splice(0, this.placeOf(since)))
+    for (const changes of this.changes.splice(0, placeOf(this.changes, since)))
       this.bytes -= memoryBytesOf(changes)
   }
 
@@ -180,7 +180,8 @@ export class ChangeFeed {
 
   /** Yields the changes from `revision` on, in order. `revision` must not be older than `since`. */
   *from(revision: Revision): Generator<FedChanges> {
-    for (let at = this.placeOf(revision); at < this.changes.length; at++) yield this.changes[at]!
+    for (let at = placeOf(this.changes, revision); at < this.changes.length; at++)
+      yield this.changes[at]!
   }
 
   /**
@@ -226,17 +227,6 @@ export class ChangeFeed {
     }
     this.changes = this.changes.slice(count)
   }
-
-  /** Returns the position of the first change at or after this revision. */
-  private placeOf(revision: Revision): number {
-    let [from, until] = [0, this.changes.length]
-    while (from < until) {
-      const middle = (from + until) >> 1
-      if (this.changes[middle]!.revision < revision) from = middle + 1
-      else until = middle
-    }
-    return from
-  }
 }
 
 function notify(index: WatcherIndex, committed: ReadonlyArray<FedChanges>): void {
@@ -248,36 +238,3 @@ function notify(index: WatcherIndex, committed: ReadonlyArray<FedChanges>): void
 /** Returns the size of the changes in bytes, as measured for the history's size limit. */
 const bytesOf = ({ rows }: FedChanges): number =>
   rows.reduce((bytes, { key, stored }) => bytes + HistoryRecord.costOf(key, stored), 0)
-
-/** The approximate memory that one row's JavaScript objects use, in both stored and decoded form. */
-const rowOverheadBytes = 1_024
-
-/**
- * Returns an upper bound on the memory that the changes use. Each value is counted twice, because the feed
- * can hold both its stored form and its decoded form.
- */
-const memoryBytesOf = ({ rows }: FedChanges): number =>
-  rows.reduce(
-    (bytes, { key, stored }) => bytes + rowOverheadBytes + key.length + 2 * stored.length,
-    0
-  )
-
-/**
- * Copies the changes into a buffer of their own. The original keys and values are views into larger buffers,
- * such as a whole request or the buffer pool of Node.js. Keeping the originals would keep those buffers in
- * memory.
- */
-function copyOf({ revision, rows }: FedChanges): FedChanges {
-  const size = rows.reduce((bytes, { key, stored }) => bytes + key.length + stored.length, 0)
-  const memory = Buffer.allocUnsafeSlow(size)
-  let end = 0
-  const copy = (bytes: Uint8Array) => {
-    memory.set(bytes, end)
-    end += bytes.length
-    return memory.subarray(end - bytes.length, end)
-  }
-  return {
-    revision,
-    rows: rows.map(({ key, stored }) => ({ key: copy(key), stored: copy(stored) }))
-  }
-}

@@ -11,8 +11,8 @@ import * as Limits from "../Limits.ts"
 import type { StoredValue } from "../machine/ValueStore.ts"
 import type { StateReader } from "../state/StateTransaction.ts"
 import type { Change, ChangeSet } from "./Change.ts"
-import type { ChangeFeed, FedChanges } from "./ChangeFeed.ts"
-import * as History from "./History.ts"
+import type { ChangeFeed } from "./ChangeFeed.ts"
+import { type FedChanges, storedFrom } from "./FedChanges.ts"
 import * as HistoryRecord from "./HistoryRecord.ts"
 import type { NotedRow } from "./NotedChanges.ts"
 
@@ -27,7 +27,7 @@ export interface Source {
 
 export interface ChangeQuery {
   readonly span: Span.Span
-  /** The first revision to read. The history must still hold this revision. */
+  /** The first revision to read. The history or the backlog must still hold this revision. */
   readonly from: Revision
 }
 
@@ -51,7 +51,9 @@ export function read(source: Source, { from, span }: ChangeQuery): ChangePage {
     (bounds.until === undefined || Buffer.compare(key, bounds.until) < 0)
   const sets: Array<ChangeSet> = []
   let [rowCount, bytes] = [0, 0]
-  for (const changes of from >= feed.since ? feed.from(from) : storedFrom(reader, from)) {
+  const isInBacklog = feed.backlog.holds(from)
+  const inMemory = isInBacklog ? feed.backlog : from >= feed.since ? feed : undefined
+  for (const changes of inMemory?.from(from) ?? storedFrom(reader, from)) {
     const { revision, rows } = changes
     if (rowCount >= pageRowsMax || bytes >= pageBytesMax) return { sets, next: revision }
     const watchedRows = rows.filter(isWatched)
@@ -66,6 +68,7 @@ export function read(source: Source, { from, span }: ChangeQuery): ChangePage {
     } else if (watchedRows.length > 0)
       sets.push(openChanges(source, { revision, rows: watchedRows }))
   }
+  if (isInBacklog) return { sets, next: feed.backlog.until! }
   // Never move the watcher's position back, even if the watcher is ahead of this node.
   return { sets, next: Math.max(from, newest + 1) as Revision }
 }
@@ -78,19 +81,3 @@ const openChanges = ({ open }: Source, { revision, rows }: FedChanges): ChangeSe
     return { _tag: "Put", key, value, createRevision }
   })
 })
-
-/** Lazily yields the changes of each request from the stored history. */
-function* storedFrom(reader: StateReader, from: Revision): Generator<FedChanges> {
-  let rows: Array<NotedRow> = []
-  let revision: Revision | undefined
-  for (const { key, value: stored } of History.rowsFrom(reader, from)) {
-    const next = HistoryRecord.revisionOf({ key })
-    if (revision !== undefined && next !== revision) {
-      yield { revision, rows }
-      rows = []
-    }
-    revision = next
-    rows.push({ key: HistoryRecord.keyOf({ key }), stored })
-  }
-  if (revision !== undefined) yield { revision, rows }
-}

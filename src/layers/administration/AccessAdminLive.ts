@@ -24,8 +24,10 @@ import { ClusterKey } from "../../services/encryption/ClusterKey.ts"
 import { AppliedState } from "../../services/engine/AppliedState.ts"
 import { RaftEngine } from "../../services/engine/RaftEngine.ts"
 import { Sidecar } from "../../services/engine/Sidecar.ts"
+import type { NodeConfig } from "../../services/node/NodeConfig.ts"
 import { Coordinator } from "../../services/requests/Coordinator.ts"
 import type { StateStore } from "../../services/storage/StateStore.ts"
+import * as DeletedPast from "./DeletedPast.ts"
 import * as LeadingTerm from "./LeadingTerm.ts"
 import * as LevelUpgrade from "./LevelUpgrade.ts"
 import * as RevokedClientCleanup from "./RevokedClientCleanup.ts"
@@ -53,6 +55,7 @@ const make = Effect.gen(function* () {
   const raiseLevel = yield* LevelUpgrade.make
   const seenKeys = yield* makeSeenKeys
   const remains = yield* RevokedClientCleanup.make
+  const proposeGrant = yield* DeletedPast.make
   return AccessAdmin.of({
     ...seenKeys,
     current: () => applied.members.access,
@@ -66,8 +69,7 @@ const make = Effect.gen(function* () {
       }
       const requiredLevel = grant.role === "backup" ? Level.clusterKeyRenewal : Level.clientGrants
       if (applied.members.level < requiredLevel) yield* raiseLevel(requiredLevel)
-      const term = yield* leadingTerm
-      const outcome = yield* coordinator.changeAccess({ _tag: "GrantAccess", grant }, { term })
+      const outcome = yield* proposeGrant(grant, yield* leadingTerm)
       const wasAlready = yield* wasAlreadySo(outcome)
       // Read the cluster key after the grant is applied, because the key may have been renewed meanwhile.
       const key = cluster.current()
@@ -209,6 +211,7 @@ export const layer: Layer.Layer<
   | ClusterKey
   | Coordinator
   | Boot
+  | NodeConfig
   | RaftEngine
   | Sidecar
   | StateStore

@@ -20,7 +20,11 @@ export const makeAdminister = Effect.gen(function* () {
   const { proposalTimeoutMillis } = yield* NodeConfig
   const space = yield* FreeSpace
   const wrapFlag = yield* WrapFlag
-  const propose = (body: Uint8Array, { keep, term }: AdminContext) => {
+  const propose = (
+    body: Uint8Array,
+    { keep, term }: AdminContext,
+    preceding: ReadonlyArray<Uint8Array>
+  ) => {
     const settle = keep?.() ?? (() => {})
     const answer = Deferred.makeUnsafe<AppliedOutcome, ProposeFailure>()
     const refuse = (failure: ProposeFailure) => {
@@ -38,7 +42,11 @@ export const makeAdminister = Effect.gen(function* () {
       refuse(refusal)
       return Effect.succeed(answer)
     }
-    const proposal = { body, term, toBeSealed: wrapFlag.isSet(), onEvent }
+    const [first, ...following] = [
+      ...preceding.map((earlier) => ({ body: earlier, onEvent: () => {} })),
+      { body, onEvent }
+    ]
+    const proposal = { ...first!, following, term, toBeSealed: wrapFlag.isSet() }
     // Append in a separate fiber, so that a rejection is handled even if the caller is interrupted.
     const append = Effect.match(engine.propose(proposal), {
       onSuccess: () => {},
@@ -46,10 +54,15 @@ export const makeAdminister = Effect.gen(function* () {
     })
     return Effect.as(Effect.forkDetach(append, { startImmediately: true }), answer)
   }
-  return (body: Uint8Array, administering: AdminContext) =>
+  /** The entries `preceding` stand directly before the command, which is never applied without them. */
+  return (
+    body: Uint8Array,
+    administering: AdminContext,
+    preceding: ReadonlyArray<Uint8Array> = []
+  ) =>
     Effect.uninterruptibleMask((restore) =>
       Effect.flatMap(
-        Effect.suspend(() => propose(body, administering)),
+        Effect.suspend(() => propose(body, administering, preceding)),
         (answer) => restore(Deferred.await(answer))
       )
     )

@@ -13,12 +13,14 @@ import * as Layer from "effect/Layer"
 import * as Option from "effect/Option"
 import * as Stream from "effect/Stream"
 import * as ChangeFrame from "../../domain/api/ChangeFrame.ts"
+import type { Malformed } from "../../domain/bytes/Errors.ts"
 import { NodeStopped } from "../../domain/engine/Errors.ts"
 import type { Revision } from "../../domain/Ids.ts"
-import { RevisionOutOfRange } from "../../domain/kv/Errors.ts"
+import { RevisionOutOfRange, type ValueCorrupted } from "../../domain/kv/Errors.ts"
 import * as Span from "../../domain/kv/Span.ts"
 import * as Txn from "../../domain/kv/Txn.ts"
 import * as Limits from "../../domain/Limits.ts"
+import type { Position } from "../../domain/watch/Backlog.ts"
 import type { ChangeSet } from "../../domain/watch/Change.ts"
 import type { WakeInTurn } from "../../domain/watch/ChangeFeed.ts"
 import { Compacted } from "../../domain/watch/Errors.ts"
@@ -46,6 +48,7 @@ const damagedKeyMillis = 1_000
 
 const make = Effect.gen(function* () {
   const applied = yield* AppliedState
+  const { backlog } = applied.feed
   const engine = yield* RaftEngine
   const replica = yield* ReplicaLive.make
   const thread = yield* SharedTimeSlice.make
@@ -76,7 +79,11 @@ const make = Effect.gen(function* () {
    */
   const page = ({ span }: WatchOptions, from: Revision) => {
     const read = Effect.flatMap(
-      view(() => compactedAt(from) ?? applied.readChanges({ span, from })),
+      view(
+        () =>
+          (backlog.holds(from) ? undefined : compactedAt(from)) ??
+          applied.readChanges({ span, from })
+      ),
       (result) => (result instanceof Compacted ? Effect.fail(result) : Effect.succeed(result))
     )
     return from >= applied.feed.since ? read : thread.run(() => read)
@@ -133,8 +140,81 @@ const make = Effect.gen(function* () {
         resume(Effect.succeed(Math.max(revision ?? from, from) as Revision))
       return Effect.sync(applied.feed.wait(span, inTurn(wake)))
     })
-  /** Waits until the one key in `span` may have changed at revision `from` or later. */
-  const keyChange = Effect.fnUntraced(function* (span: Span.Span, from: Revision) {
+  const keyChange = keyChangeOf(applied, view, inTurn)
+  const from = (options: WatchOptions, first: Revision): Stream.Stream<ChangeSet, WatchFailure> => {
+    const mark = (next: Revision): ReadonlyArray<ChangeSet> =>
+      options.marks === true ? [{ revision: (next - 1) as Revision, changes: [] }] : []
+    if (KeyWait.isAsked(options)) {
+      const end = Stream.fromEffectDrain(keyChange(options.span, first))
+      return Stream.concat(Stream.fromIterable(mark(first)), end)
+    }
+    // A watch that starts at a compacted revision must fail before it emits anything. That includes the first
+    // mark, an empty change set that only reports the watch's position.
+    const opening = Stream.suspend(() => {
+      const refusal = compactedAt(first)
+      return refusal === undefined ? Stream.fromIterable(mark(first)) : Stream.fail(refusal)
+    })
+    const position: Position = { next: first }
+    const all = Stream.paginate({ next: first, isMarkDue: false }, (cursor) =>
+      Effect.gen(function* () {
+        const result = yield* pageInRoom(options, cursor.next)
+        position.next = result.next
+        if (options.isOnePage === true)
+          return [[...result.sets, ...mark(result.next)], Option.none()] as const
+        const onwards = { next: result.next, isMarkDue: false }
+        // A client cannot resume from a revision in the backlog.
+        const isLate = backlog.holds(cursor.next)
+        if (result.sets.length > 0)
+          return [result.sets, Option.some({ ...onwards, isMarkDue: isLate })] as const
+        const isMarkDue = cursor.isMarkDue || isLate
+        if (result.next <= applied.revision) {
+          return [[], Option.some({ ...onwards, isMarkDue })] as const
+        }
+        if (isMarkDue) return [mark(result.next), Option.some(onwards)] as const
+        position.next = undefined
+        const resumeAt = yield* nextChange(options, result.next, yield* WatchSink)
+        position.next = resumeAt
+        // The client may not know `result.next`, and cannot resume from before a purge or a new history.
+        const hasMoved =
+          resumeAt > result.next ||
+          applied.purge?.revision === resumeAt - 1 ||
+          backlog.until === resumeAt
+        return [[], Option.some({ next: resumeAt, isMarkDue: hasMoved })] as const
+      }).pipe(Effect.catchTag("Malformed", Effect.die))
+    )
+    const followed = Effect.acquireRelease(
+      Effect.sync(() => backlog.follow(position)),
+      (unfollow) => Effect.sync(unfollow)
+    )
+    return Stream.unwrap(Effect.as(followed, Stream.concat(opening, all)))
+  }
+
+  /** `NodeFront` has caught up with the leader, so a start beyond `next` is not due to this node's lag. */
+  const start = (options: WatchOptions): Stream.Stream<ChangeSet, WatchFailure> => {
+    const next = (applied.revision + 1) as Revision
+    const first = options.from ?? next
+    return first <= next || options.isResumed === false
+      ? from(options, first)
+      : Stream.fail(new Compacted({ from: first, oldest: next }))
+  }
+
+  return Watch.of({
+    changes: (options) =>
+      Stream.suspend(() => {
+        const refusal = refusalOf(options)
+        return refusal === undefined ? start(options) : Stream.fail(refusal)
+      }),
+    keep
+  })
+})
+
+/** Builds the wait until the one key in `span` may have changed at revision `from` or later. */
+const keyChangeOf = (
+  applied: AppliedState["Service"],
+  view: (read: () => boolean) => Effect.Effect<boolean, Malformed | NodeStopped | ValueCorrupted>,
+  inTurn: (wake: Wake) => WakeInTurn
+) =>
+  Effect.fnUntraced(function* (span: Span.Span, from: Revision) {
     while (true) {
       const isWoken = Latch.makeUnsafe()
       const hasChanged = view(() => KeyWait.isOver(applied, span, from)).pipe(
@@ -159,57 +239,6 @@ const make = Effect.gen(function* () {
       if (isOver) return
     }
   })
-  const from = (options: WatchOptions, first: Revision): Stream.Stream<ChangeSet, WatchFailure> => {
-    const mark = (next: Revision): ReadonlyArray<ChangeSet> =>
-      options.marks === true ? [{ revision: (next - 1) as Revision, changes: [] }] : []
-    if (KeyWait.isAsked(options)) {
-      const end = Stream.fromEffectDrain(keyChange(options.span, first))
-      return Stream.concat(Stream.fromIterable(mark(first)), end)
-    }
-    // A watch that starts at a compacted revision must fail before it emits anything. That includes the first
-    // mark, an empty change set that only reports the watch's position.
-    const opening = Stream.suspend(() => {
-      const refusal = compactedAt(first)
-      return refusal === undefined ? Stream.fromIterable(mark(first)) : Stream.fail(refusal)
-    })
-    const all = Stream.paginate({ next: first, isMarkDue: false }, ({ isMarkDue, next }) =>
-      Effect.gen(function* () {
-        const result = yield* pageInRoom(options, next)
-        if (options.isOnePage === true)
-          return [[...result.sets, ...mark(result.next)], Option.none()] as const
-        const onwards = { next: result.next, isMarkDue: false }
-        if (result.sets.length > 0) return [result.sets, Option.some(onwards)] as const
-        if (result.next <= applied.revision) {
-          return [[], Option.some({ ...onwards, isMarkDue })] as const
-        }
-        if (isMarkDue) return [mark(result.next), Option.some(onwards)] as const
-        const resumeAt = yield* nextChange(options, result.next, yield* WatchSink)
-        // The client may not know `result.next`, and after a purge it cannot resume from an earlier revision.
-        const hasMoved = resumeAt > result.next || applied.purge?.revision === resumeAt - 1
-        return [[], Option.some({ next: resumeAt, isMarkDue: hasMoved })] as const
-      }).pipe(Effect.catchTag("Malformed", Effect.die))
-    )
-    return Stream.concat(opening, all)
-  }
-
-  /** `NodeFront` has caught up with the leader, so a start beyond `next` is not due to this node's lag. */
-  const start = (options: WatchOptions): Stream.Stream<ChangeSet, WatchFailure> => {
-    const next = (applied.revision + 1) as Revision
-    const first = options.from ?? next
-    return first <= next || options.isResumed === false
-      ? from(options, first)
-      : Stream.fail(new Compacted({ from: first, oldest: next }))
-  }
-
-  return Watch.of({
-    changes: (options) =>
-      Stream.suspend(() => {
-        const refusal = refusalOf(options)
-        return refusal === undefined ? start(options) : Stream.fail(refusal)
-      }),
-    keep
-  })
-})
 
 function refusalOf({ from, span }: WatchOptions) {
   // The upper bound of a single key is one byte longer than that key, so only the key is checked.

@@ -1,6 +1,7 @@
 /** SPEC §22: a lock's waiter needs no history, and still loses no wake-up. */
 import { describe, expect, it } from "vitest"
-import { ChangeFeed, type FedChanges } from "../../../src/domain/watch/ChangeFeed.ts"
+import { ChangeFeed } from "../../../src/domain/watch/ChangeFeed.ts"
+import type { FedChanges } from "../../../src/domain/watch/FedChanges.ts"
 import { WatcherIndex } from "../../../src/domain/watch/WatcherIndex.ts"
 import { Watch } from "../../../src/services/requests/Watch.ts"
 import { swap } from "../../support/SwappedLayers.ts"
