@@ -2,7 +2,7 @@
  * Makes a check's pass over a table end, however fast clients add rows ahead of it (SPEC §26).
  *
  * Once the pass has seen more rows than the table had, it opens a view of this node's state. From then on, it
- * skips the rows that are newer than that view. A comparison first asks the other members for their next rows.
+ * skips the rows that are newer than that view. A comparison asks all members before it skips.
  * Proof: `test/layers/operations/LongJobs.test.ts`, `test/domain/integrity/StateScan.test.ts`.
  */
 import * as Effect from "effect/Effect"
@@ -32,7 +32,7 @@ interface Pass {
   view?: { readonly reader: StateReader | undefined; readonly scope: Scope.Closeable } | undefined
 }
 
-/** Builds the effect that opens a view of everything that this node has applied, unless damage prevents it. */
+/** Builds the effect that opens a view of the applied state, unless damage prevents it. */
 export const makeOpenView = Effect.gen(function* () {
   const mark = yield* DamageMark
   const store = yield* StateStore
