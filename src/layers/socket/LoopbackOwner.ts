@@ -4,7 +4,7 @@
  * Linux lists every TCP socket with its owner. One read of that table runs at a time, and serves all the
  * connections that were waiting when it began. Proof: `test/layers/socket/LoopbackOwner.test.ts`.
  */
-import { createReadStream } from "node:fs"
+import { open } from "node:fs/promises"
 import { isIPv4, type Socket } from "node:net"
 import { endianness } from "node:os"
 import { text } from "node:stream/consumers"
@@ -13,7 +13,7 @@ import * as Effect from "effect/Effect"
 import { NodeConfig } from "../../services/node/NodeConfig.ts"
 import * as RunningClock from "../runtime/RunningClock.ts"
 
-/** `own` is this process's account, or root. `closed` means that the caller has left. */
+/** `own` is this process's account, or root. `closed` means that the connection must end unanswered. */
 export type Owner = "own" | "other" | "unknown" | "closed"
 
 type Connection = Pick<
@@ -28,7 +28,7 @@ type Read = (name: "net/tcp" | "net/tcp6" | "uid_map") => AsyncIterable<string>
 
 /** Linux returns the table page by page, and can skip a row if another socket closes meanwhile. */
 const readsMax = 5
-/** A hanging mount can occupy all the threads that read files. */
+/** A hanging mount can occupy all the threads that read files. The caller must then connect again. */
 const waitMillisMax = 10_000
 /** A user namespace shows this id for every account that it does not map. */
 const overflowId = 65_534
@@ -36,10 +36,31 @@ const overflowId = 65_534
 /** The process's lookup. Other systems are only for development, so they trust every account. */
 export const Current: Context.Reference<Lookup> = Context.Reference("sealog/LoopbackOwner", {
   defaultValue: (): Lookup =>
-    process.platform === "linux"
-      ? make((name) => createReadStream(`/proc/self/${name}`, "latin1"), process.geteuid!())
-      : () => Effect.succeed("own")
+    process.platform === "linux" ? make(linesOf, process.geteuid!()) : () => Effect.succeed("own")
 })
+
+/**
+ * Yields whole lines, about 1,700 at a time. A plain read returns only 27, and waits for a turn of the event
+ * loop, so a busy program would need seconds. Linux fills these small parts in one call.
+ */
+async function* linesOf(name: Parameters<Read>[0]): AsyncGenerator<string> {
+  const [count, size] = [128, 2_048]
+  const bytes = Buffer.allocUnsafe(count * size)
+  const parts = Array.from({ length: count }, (_, at) => bytes.subarray(at * size, (at + 1) * size))
+  const file = await open(`/proc/self/${name}`)
+  try {
+    for (let rest = ""; ; ) {
+      const { bytesRead } = await file.readv(parts)
+      if (bytesRead === 0) return
+      const lines = rest + bytes.toString("latin1", 0, bytesRead)
+      const end = lines.lastIndexOf("\n") + 1
+      rest = lines.slice(end)
+      yield lines.slice(0, end)
+    }
+  } finally {
+    await file.close()
+  }
+}
 
 /** The lookup of a node. With `allowLocalUsers`, every account counts as the node's own. */
 export const ofNode: Effect.Effect<Lookup, never, NodeConfig> = Effect.gen(function* () {
@@ -76,7 +97,7 @@ export function make(read: Read, ownId: number): Lookup {
   return (connection) =>
     RunningClock.timeoutOrElse(
       Effect.promise(() => ownerOf(connection)),
-      { duration: waitMillisMax, orElse: () => Effect.succeed<Owner>("unknown") }
+      { duration: waitMillisMax, orElse: () => Effect.succeed<Owner>("closed") }
     )
 }
 
@@ -108,7 +129,6 @@ async function rowsOf(
   wanted: Set<string>
 ): Promise<Map<string, Row>> {
   const rows = new Map<string, Row>()
-  // Linux ends each page with a whole row.
   for await (const page of table) {
     for (const [, ends, id, inode] of page.matchAll(rowForm)) {
       if (!wanted.has(ends!)) continue

@@ -93,6 +93,24 @@ describe.for([
     expect(await Effect.runPromise(lookup(socket))).toBe("closed")
   })
 
+  it("this account for each of more connections than one read holds", async ({ skip }) => {
+    skip(!isPossible, "this machine lacks Linux or IPv6")
+    const sockets: Array<Socket> = []
+    const server = createServer((socket) => sockets.push(socket))
+    await once(server.listen(0, listen), "listening")
+    const clients: Array<Socket> = []
+    onTestFinished(() => {
+      for (const socket of [...sockets, ...clients]) socket.destroy()
+      server.close()
+    })
+    while (sockets.length < 1_000) {
+      clients.push(connect({ host, port: (server.address() as AddressInfo).port }))
+      await once(server, "connection")
+    }
+    const owners = Effect.forEach(sockets, lookup, { concurrency: "unbounded" })
+    expect(new Set(await Effect.runPromise(owners))).toEqual(new Set(["own"]))
+  })
+
   it("another account", async ({ skip }) => {
     skip(!isPossible || process.geteuid!() !== 0, "only root on Linux can change its account")
     const socket = await accepted((port) => {
