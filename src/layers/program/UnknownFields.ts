@@ -97,7 +97,14 @@ export function of(shape: Shape, text: string, current: Encoded): Origins {
   }
   const learn = (value: unknown, twin: unknown, trace: Trace): void => {
     if (!hasFields(value) || !hasFields(twin) || ArrayBuffer.isView(value)) return
-    if (trace.copies.has(twin)) copies.set(value, origins[trace.copies.get(twin)!]!)
+    const origin = origins[trace.copies.get(twin) ?? -1]
+    if (origin !== undefined) {
+      // A random order puts another object in this place. It lacks the values that the twin has kept.
+      const kept = new Set(Object.values(origin.json))
+      if (Object.keys(twin).some((name) => kept.has(twin[name]) && twin[name] !== value[name]))
+        return
+      copies.set(value, origin)
+    }
     const [parts, twins] = [childrenOf(value), childrenOf(twin)]
     if (parts.length === twins.length)
       for (const [at, part] of parts.entries()) learn(part, twins[at], trace)
@@ -119,7 +126,11 @@ export function of(shape: Shape, text: string, current: Encoded): Origins {
     const build = (shape: Shape, { json, value }: Encoded, guess?: Origin, isSure = true) => {
       if (!hasFields(json) || shape._tag === "Any") return json
       const certain = certainOriginOf(value)
-      const isHeir = guess && !claimed.has(guess) && isSameEntity(shape, guess.json, json)
+      const isHeir =
+        guess &&
+        !claimed.has(guess) &&
+        isSameMember(shape, guess.json, json) &&
+        (guess === root || guess.isCopied || !differInId(guess.json, json))
       const origin = certain ?? (isHeir ? guess : undefined)
       const isKnown = certain !== undefined || (isSure && origin !== undefined)
       if (isKnown) heirs.add(origin)
@@ -225,13 +236,10 @@ function forEachObject(root: unknown, visit: (value: object) => void): void {
   }
 }
 
-function isSameEntity(shape: Shape, before: Fields, after: Fields): boolean {
-  if (
-    before.id !== undefined &&
-    after.id !== undefined &&
-    contentKeyOf(before.id) !== contentKeyOf(after.id)
-  )
-    return false
+const differInId = ({ id }: Fields, other: Fields): boolean =>
+  id !== undefined && other.id !== undefined && contentKeyOf(id) !== contentKeyOf(other.id)
+
+function isSameMember(shape: Shape, before: Fields, after: Fields): boolean {
   const members = JsonShape.membersFor(shape, before)
   return JsonShape.membersFor(shape, after).some((member) => members.includes(member))
 }

@@ -322,7 +322,7 @@ describe("a change that compares objects stores its own result", () => {
     Items,
     [
       [a, b],
-      [stored("a", 2), b]
+      [item("a", 2), b]
     ],
     (items) => items.map((each) => (isA(each) ? more(each) : { ...each }))
   )
@@ -354,4 +354,25 @@ check(
     { line_items: [stored("a", 2)], free: [stored("b", 2)] }
   ],
   (order) => ({ gifts: order.gifts.map(more), lineItems: order.lineItems.map(more) })
+)
+
+check(
+  "the record itself keeps its fields if its `id` changes",
+  Schema.Struct({ id: Schema.Int }),
+  [
+    { id: 1, x: 1 },
+    { id: 2, x: 1 }
+  ],
+  () => ({ id: 2 })
+)
+
+it.effect("a change that orders at random gives no element the fields of another", () =>
+  Effect.gen(function* () {
+    let runCount = 0
+    const text = yield* textAfter(Schema.Array(Item), JSON.stringify([a, b]), (items) =>
+      (runCount++ === 0 ? items : items.toReversed()).map(more)
+    )
+    expect(runCount).toBe(2)
+    for (const { sku, x = sku } of JSON.parse(text)) expect(x).toBe(sku)
+  }).pipe(Effect.provide(quietNode()))
 )
