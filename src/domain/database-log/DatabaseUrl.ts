@@ -38,11 +38,8 @@ const form =
 const malformed =
   "it must be a URL with one host, such as postgres://USER@HOST:5432/DATABASE. Percent-encode special characters in a password, or pass it with --database-password-file"
 
-/**
- * A failure is the end of a sentence that says what to change. `defaultAuthority` is `PGSSLROOTCERT`. It may
- * be meant for another database, so it counts only if the URL's TLS would verify nothing.
- */
-export function parse(text: string, defaultAuthority?: string): Result.Result<DatabaseUrl, string> {
+/** A failure is the end of a sentence that says what to change. */
+export function parse(text: string): Result.Result<DatabaseUrl, string> {
   const parameters = parametersOf(text.trim())
   if (parameters === undefined) return Result.fail(malformed)
   const host = parameters.get("host") ?? "localhost"
@@ -54,7 +51,14 @@ export function parse(text: string, defaultAuthority?: string): Result.Result<Da
     if (value === undefined || accepts?.test(value) === true) continue
     return Result.fail(`Sealog cannot meet its parameter \`${name}\`; ${advice ?? "remove it"}`)
   }
-  return Result.map(waysOf(host, parameters, defaultAuthority), (ways) => ({
+  const isUnset = /[?&]sslrootcert=(&|$)/.test(text.trim())
+  const checked = Result.filterOrFail(
+    waysOf(host, parameters),
+    (ways) => !isUnset || !ways.some((tls) => tls?.verifies === "nothing"),
+    () =>
+      "`sslrootcert` is empty, so the server would not be verified; give it a file, or remove it"
+  )
+  return Result.map(checked, (ways) => ({
     host,
     port,
     user: parameters.get("user"),
@@ -139,11 +143,7 @@ const authorityOf = (parameters: Parameters): string | undefined =>
   [...parameters].find(([name]) => authorityName.test(name))?.[1] ??
   (parameters.has("sslkey") ? undefined : parameters.get("sslcert"))
 
-function waysOf(
-  host: string,
-  parameters: Parameters,
-  defaultAuthority: string | undefined
-): Result.Result<DatabaseUrl["ways"], string> {
+function waysOf(host: string, parameters: Parameters): Result.Result<DatabaseUrl["ways"], string> {
   if ([...parameters].some(([name, value]) => name !== "password" && strayAuthority.test(value))) {
     return Result.fail(`it has an authority inside another part; after one \`?\`, ${joinAdvice}`)
   }
@@ -164,7 +164,7 @@ function waysOf(
         )
   }
   const mustVerify = mode.startsWith("verify")
-  const authority = named ?? (mustVerify ? "system" : defaultAuthority || undefined)
+  const authority = named ?? (mustVerify ? "system" : undefined)
   // Anyone can get a certificate from a public authority, so that alone proves nothing.
   const verifiesName = mode === "verify-full" || authority === "system"
   const tls: Tls = {

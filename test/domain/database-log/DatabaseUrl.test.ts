@@ -47,8 +47,8 @@ describe("a database URL", () => {
     expect(ways.map((tls) => tls?.verifies ?? "plain").join(" ")).toBe(expected)
   })
 
-  const waysOf = (query: string, defaultAuthority?: string) =>
-    Result.getOrThrow(DatabaseUrl.parse(`postgres://localhost/d?${query}`, defaultAuthority))
+  const waysOf = (query: string) =>
+    Result.getOrThrow(DatabaseUrl.parse(`postgres://localhost/d?${query}`))
       .ways.map((tls) => (tls ? `${tls.verifies} ${tls.authorityFile}` : "plain"))
       .join()
 
@@ -77,14 +77,12 @@ describe("a database URL", () => {
     expect(waysOf("password=a?ca=b")).toBe("plain")
   })
 
-  it("verifies the authority of PGSSLROOTCERT if its TLS would verify nothing", () => {
-    for (const mode of ["allow", "prefer", "require"])
-      expect(waysOf(`sslmode=${mode}`, "other")).toBe("authority other")
-    expect(waysOf("sslmode=require", "system")).toBe("name undefined")
-    expect(waysOf("sslmode=require", "")).toBe("nothing undefined")
-    expect(waysOf("sslmode=require&sslrootcert=ca", "other")).toBe("authority ca")
-    expect(waysOf("sslmode=verify-full", "other")).toBe("name undefined")
-    expect(waysOf("", "other")).toBe("plain")
+  it("is refused if its authority is empty, and its TLS would then verify nothing", () => {
+    const failureOf = (query: string) =>
+      `${Result.merge(DatabaseUrl.parse(`postgres://db.example/app?${query}`))}`
+    expect(failureOf("sslmode=require&sslrootcert=")).toContain("`sslrootcert` is empty")
+    expect(failureOf("sslrootcert=&sslmode=prefer")).toContain("`sslrootcert` is empty")
+    expect(failureOf("sslrootcert=&sslmode=verify-full")).not.toContain("empty")
   })
 
   it("is refused with the remedy if a second `?` follows sslmode", () => {
