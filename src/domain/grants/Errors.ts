@@ -76,6 +76,8 @@ const sentences = {
   nameTaken: "a client with that name already has access; remove it first, or choose another name",
   clientsLeft:
     "clients still have access (see `sealog access list`); remove them first, or keep access control on",
+  historyDamaged:
+    "the history of changes is damaged, and may hold values that the client must not read; run `sealog check`, follow its advice, and try again",
   tooMany:
     "the cluster has reached its limit of 1,024 clients; remove a client first (sealog access remove)",
   noKeys: `the cluster has no data keys yet, and remote clients need them to verify the cluster; ${StepAdvice.storageEnvelope}`

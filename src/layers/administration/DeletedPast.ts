@@ -8,6 +8,7 @@ import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"
 import { type Grant, includes } from "../../domain/grants/Access.ts"
+import { AccessRefused } from "../../domain/grants/Errors.ts"
 import type { Revision, Term } from "../../domain/Ids.ts"
 import * as StateScan from "../../domain/integrity/StateScan.ts"
 import * as Value from "../../domain/kv/Value.ts"
@@ -26,8 +27,9 @@ export const make = Effect.gen(function* () {
   const store = yield* StateStore
   const { keepHistoryBytes } = yield* NodeConfig
 
-  /** Scans the history from revision `first` to the present one. Damage counts as a deletion. */
-  const holdsDeletion = Effect.fnUntraced(function* (prefix: Uint8Array, first: number) {
+  /** Scans the history from revision `first` on. It reads every row, because a new start removes every row. */
+  const scan = Effect.fnUntraced(function* (prefix: Uint8Array, first: number) {
+    let finding: "none" | "deletion" = "none"
     const turn = yield* TimeSlice.make
     const nowMillis = yield* Clock.currentTimeMillis
     const until = HistoryRecord.from((applied.revision + 1) as Revision)
@@ -37,15 +39,16 @@ export const make = Effect.gen(function* () {
     while (History.isKept(applied.history) && Buffer.compare(from, until) < 0) {
       const read = () => store.reader.range("history", { ...StateScan.page, from, until })
       const rows = turn.portion(() => StateScan.unlessDamaged(read))
-      if (rows === undefined || rows.some((row) => isDeletion(row, prefix, nowMillis))) return true
+      if (rows === undefined || rows.some(({ damage }) => damage !== undefined)) return "damage"
+      if (rows.some((row) => isDeletion(row, prefix, nowMillis))) finding = "deletion"
       const last = rows.at(-1)
       if (last === undefined) break
       // Only damage puts a row out of order, and the scan would not end.
-      if (Buffer.compare(last.key, from) < 0) return true
+      if (Buffer.compare(last.key, from) < 0) return "damage"
       from = behind(last.key)
       yield* turn.pause
     }
-    return false
+    return finding
   })
 
   const mayReadPast = ({ name, prefix, role }: Grant): boolean =>
@@ -65,18 +68,21 @@ export const make = Effect.gen(function* () {
       )
     if (mayReadPast(grant)) return yield* propose(false)
     const unscanned = applied.revision + 1
-    if (yield* holdsDeletion(grant.prefix, 1)) return yield* propose(true)
+    const finding = yield* scan(grant.prefix, 1)
+    // Damage may hide a deletion, and a node halts at a damaged row that it must remove.
+    if (finding === "damage") return yield* new AccessRefused({ reason: "historyDamaged" })
+    if (finding === "deletion") return yield* propose(true)
     const outcome = yield* propose(false)
     // A deletion can overtake the grant. The grant's caller gets no answer until that one is hidden too.
-    if (outcome._tag === "Applied" && (yield* holdsDeletion(grant.prefix, unscanned)))
-      yield* propose(true)
+    const isOvertaken =
+      outcome._tag === "Applied" && (yield* scan(grant.prefix, unscanned)) === "deletion"
+    if (isOvertaken && applied.members.access.has(grant.name)) yield* propose(true)
     return outcome
   })
 })
 
 /** An expired value counts, because the entry that deletes it may follow the grant. */
 function isDeletion(row: Row, prefix: Uint8Array, nowMillis: number): boolean {
-  if (row.damage !== undefined) return true
   if (Buffer.compare(HistoryRecord.keyOf(row).subarray(0, prefix.length), prefix) !== 0)
     return false
   if (HistoryRecord.isRemoval(row.value)) return true
