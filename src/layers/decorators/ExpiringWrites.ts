@@ -74,8 +74,10 @@ export const find = (
     const options = OptionArguments.of("get", input, OptionArguments.get)
     return Effect.map(store.get(key, { ...options, withExpiry: true }), (entry) => {
       if (entry?.lease !== null || options.withExpiry === true) return entry
-      const { lease: _, ...fields } = entry
-      return fields
+      const { createRevision, expiresAt, revision, value } = entry
+      return expiresAt === undefined
+        ? { value, revision, createRevision }
+        : { value, revision, createRevision, expiresAt }
     })
   })
 

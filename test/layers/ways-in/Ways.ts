@@ -300,6 +300,7 @@ export const commandLine =
       if (step._tag === "Put") {
         line.push(...lifetimeFlagsOf(step, lease))
         const text = textOf(step.value)
+        if (text === "-") input = text
         if (text !== undefined && text.length < 4_096 && canCarry(step.value)) operands.push(text)
         else {
           await writeFile(valuePath, bytesOf(step.value))
