@@ -27,7 +27,7 @@ export const make = Effect.gen(function* () {
   const store = yield* StateStore
   const { keepHistoryBytes } = yield* NodeConfig
 
-  /** Scans the history from revision `first` on. It reads every row, because a new start removes every row. */
+  /** Scans the history from revision `first` to its end, because a new start removes every row. */
   const scan = Effect.fnUntraced(function* (prefix: Uint8Array, first: number) {
     let finding: "none" | "deletion" = "none"
     const turn = yield* TimeSlice.make
