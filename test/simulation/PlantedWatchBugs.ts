@@ -16,7 +16,6 @@ import { calm, manyLockTurns } from "./PlantedPrograms.ts"
 import { type Method, patched, swapped } from "./PlantedServices.ts"
 import { inState } from "./PlantedStores.ts"
 
-type PlaceOf = (revision: Revision) => number
 type Know = LeaseTimes["know"]
 
 /** Makes a range show each key that this program has written and not yet deleted. */
@@ -53,13 +52,13 @@ export const all: Readonly<Record<string, Planted.Bug>> = {
   },
   /** A watch that resumes from a revision skips that revision. */
   beginsBehindRevision: {
-    ...patched<PlaceOf & Method>(
+    ...patched<ChangeFeed["from"] & Method>(
       ChangeFeed,
-      "placeOf",
+      "from",
       (original) =>
         function (this: ChangeFeed, revision: Revision) {
-          return (original.call(this, revision) as number) + 1
-        } as PlaceOf & Method
+          return original.call(this, (revision + 1) as Revision)
+        } as ChangeFeed["from"] & Method
     ),
     seed: 6
   },
