@@ -11,6 +11,7 @@ import { type Grant, includes } from "../../domain/grants/Access.ts"
 import { AccessRefused } from "../../domain/grants/Errors.ts"
 import type { Revision, Term } from "../../domain/Ids.ts"
 import * as StateScan from "../../domain/integrity/StateScan.ts"
+import * as Span from "../../domain/kv/Span.ts"
 import * as Value from "../../domain/kv/Value.ts"
 import { behind, type Row } from "../../domain/state/StateTransaction.ts"
 import * as History from "../../domain/watch/History.ts"
@@ -83,8 +84,7 @@ export const make = Effect.gen(function* () {
 
 /** An expired value counts, because the entry that deletes it may follow the grant. */
 function isDeletion(row: Row, prefix: Uint8Array, nowMillis: number): boolean {
-  if (Buffer.compare(HistoryRecord.keyOf(row).subarray(0, prefix.length), prefix) !== 0)
-    return false
+  if (!Span.startsWith(HistoryRecord.keyOf(row), prefix)) return false
   if (HistoryRecord.isRemoval(row.value)) return true
   const value = Result.getOrUndefined(Value.decode(row.value))
   return value === undefined || (value.expiresAt ?? Number.POSITIVE_INFINITY) <= nowMillis

@@ -10,6 +10,7 @@ import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import type * as KvFrame from "../../domain/api/KvFrame.ts"
 import { AccessDenied } from "../../domain/grants/Errors.ts"
+import * as Span from "../../domain/kv/Span.ts"
 import type { SettingRefused } from "../../domain/SettingRefused.ts"
 import { type ExpiringTxnOptions, KvStore } from "../../services/requests/KvStore.ts"
 import type { MachineOptions } from "./EmbeddedNode.ts"
@@ -35,9 +36,7 @@ export const guard = (prefixes: ReadonlyArray<Buffer>): Layer.Layer<KvStore, nev
 
 function guarded(store: KvStore["Service"], prefixes: ReadonlyArray<Buffer>): KvStore["Service"] {
   const refusalOf = (keys: ReadonlyArray<Uint8Array>) => {
-    const prefix = prefixes.find((prefix) =>
-      keys.some((key) => prefix.equals(key.subarray(0, prefix.length)))
-    )
+    const prefix = prefixes.find((prefix) => keys.some((key) => Span.startsWith(key, prefix)))
     // `AccessDenied` has no `reason` for a reserved key, and clients of earlier releases could not decode a
     // new reason. So use the existing reason `noStore`, and put the prefix in the field `missing`.
     return prefix && new AccessDenied({ reason: "noStore", missing: prefix.toString() })
