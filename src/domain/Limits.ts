@@ -187,6 +187,14 @@ export const stagedBatchBytes = 4 * mebibyte
  */
 export const freeBytesHaltMin = 8 * mebibyte
 
+// ── Slow links (SPEC §9) ─────────────────────────────────────────────────────────────────────────
+
+/**
+ * A transfer that keeps this rate is not given up, not repeated, and deposes nobody. It is what a link of
+ * 1 Mbit/s carries after the headers of TCP and TLS, with a margin.
+ */
+export const linkBytesPerMilliMin = 100
+
 // ── Between members ──────────────────────────────────────────────────────────────────────────────
 
 /** The maximum size of a frame between members. A message that holds one entry of the maximum size fits. */
