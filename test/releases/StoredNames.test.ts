@@ -246,14 +246,18 @@ describe("a snapshot that the leader sends to a member", () => {
         const third = yield* joinBySnapshot([n2, n3], old)
 
         yield* stop(founder, "SIGTERM")
-        const first = yield* serveAt(n1, flags, limited)
+        const first = yield* serveAt(n1, kek, limited)
         yield* stop(third, "SIGTERM")
         const last = yield* serveAt(n3, flags, limited)
+        // The level rises as soon as n2 answers. A leader that had compacted its log by then would send a
+        // snapshot, and so seal the names of n2. n1 keeps its log.
+        yield* succeed("leader", "transfer", n1.nodeName, ...socketOf(n1))
         yield* stop(second, "SIGTERM")
         yield* serveAt(n2, flags, limited)
         yield* expectReadable(n3, pairs)
         yield* finishUpgrade(n2, Level.sealedNames)
         for (const place of all) yield* expectReadable(place, pairs)
+        expect(all.map((place) => showsNames(place, pairs))).toEqual([true, true, true])
         expect(yield* blamedForNames(n2)).toEqual(["n1", "n2", "n3"])
 
         // A member with a plaintext file sends the snapshot, and the receiver seals the names.
