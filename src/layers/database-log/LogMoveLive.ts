@@ -8,6 +8,7 @@
  * before other processes can open the log in the database.
  * Proof: `test/layers/node/MovableNode.test.ts`.
  */
+import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import * as Layer from "effect/Layer"
@@ -159,7 +160,11 @@ const make = Effect.fnUntraced(function* ({ groupId, movable }: Options) {
     const snapshot = yield* Snapshot.take(groupId)
     yield* copy(movable.own, log, snapshot.at.index)
     yield* log.keep(snapshot)
-    while (lastIndex() - log.lastIndex > restCount) yield* copy(movable.own, log, lastIndex())
+    // A few entries can be large. What arrives during a quick pass can be copied quickly.
+    for (let isQuick = false; !isQuick || lastIndex() - log.lastIndex > restCount; ) {
+      const [took] = yield* Effect.timed(copy(movable.own, log, lastIndex()))
+      isQuick = Duration.toMillis(took) < restMillisMax / 2
+    }
   }, Effect.scoped)
 
   /**

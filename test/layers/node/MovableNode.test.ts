@@ -24,7 +24,7 @@ import * as SharedLogMemory from "../../../src/layers/database-log/SharedLogMemo
 import * as MovableNode from "../../../src/layers/node/MovableNode.ts"
 import * as SharedNode from "../../../src/layers/node/SharedNode.ts"
 import { LogMove } from "../../../src/services/database-log/LogMove.ts"
-import { moving } from "../../../src/services/database-log/SharedLog.ts"
+import { moving, SharedLog } from "../../../src/services/database-log/SharedLog.ts"
 import { Watch } from "../../../src/services/requests/Watch.ts"
 import { kek } from "../../support/MemoryNode.ts"
 import { cutOver, enableStorage, get, put } from "../../support/NodeCalls.ts"
@@ -153,6 +153,37 @@ describe("a log that moves from a node's data directory to a database", () => {
           yield* put("again", "1")
         }).pipe(Effect.provide(node))
       }
+    }).pipe(Effect.scoped)
+  )
+
+  it.live("copies a large entry that arrives beside the snapshot before it pauses writes", () =>
+    Effect.gen(function* () {
+      const database = new MemoryDatabase()
+      const directory = yield* TemporaryDirectory.make("movable")
+      const large = "x".repeat(1_000_000)
+      let write = (_key: string, _value: string): Effect.Effect<unknown> => Effect.void
+      const slowLink = Layer.effect(
+        SharedLog,
+        Effect.map(SharedLog, (shared) => ({
+          ...shared,
+          saveSnapshot: (...given) =>
+            Effect.andThen(write("large", large), shared.saveSnapshot(...given)),
+          // The large entry's upload lasts until another write has succeeded.
+          append: (append) =>
+            append.entries.some(({ data }) => data.length >= large.length)
+              ? Effect.andThen(write("beside", "1"), shared.append(append))
+              : shared.append(append)
+        }))
+      )
+      const node = MovableNode.layerKv(options(directory))
+      yield* Effect.gen(function* () {
+        const context = yield* Effect.context<Layer.Success<typeof node>>()
+        write = (key, value) => Effect.orDie(Effect.provideContext(put(key, value), context))
+        yield* move
+        write = () => Effect.void
+      }).pipe(Effect.provide(node.pipe(Layer.provide(slowLink), Layer.provide(provided(database)))))
+      const stored = Effect.all([get("large"), get("beside")])
+      assert.deepStrictEqual(yield* Effect.provide(stored, openShared(database)), [large, "1"])
     }).pipe(Effect.scoped)
   )
 
