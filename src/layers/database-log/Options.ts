@@ -20,8 +20,8 @@ export interface Options {
   /** The prefix of the table names. Default: "sealog". */
   readonly tablePrefix?: string | undefined
   /**
-   * The time limit for one statement. Getting a connection has its own limit of the same length. Default: 5
-   * seconds.
+   * How long the database may stay silent after a statement. Getting a connection has its own limit of the
+   * same length. Default: 5 seconds.
    */
   readonly answerWithin?: Duration.Input | undefined
   /**

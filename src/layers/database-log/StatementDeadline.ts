@@ -1,0 +1,97 @@
+/**
+ * Decides how long one attempt of a statement may take, so that a slow link is not taken for a dead one
+ * (SPEC §25).
+ *
+ * A response shows its progress, so the limit begins again with every byte that arrives. An upload shows
+ * none, so it gets the time that the link has needed before.
+ * Proof: `test/layers/database-log/SlowLink.test.ts`.
+ */
+import type { Duplex } from "node:stream"
+import * as Effect from "effect/Effect"
+import * as Fiber from "effect/Fiber"
+import type { Connection } from "effect/sql/SqlConnection"
+import type { SqlError } from "effect/sql/SqlError"
+import { linkBytesPerMilliMin } from "../../domain/Limits.ts"
+import * as ReadableError from "../../domain/ReadableError.ts"
+import * as RunningClock from "../runtime/RunningClock.ts"
+import type { Pool } from "./Pool.ts"
+
+export class NoAnswer extends ReadableError.Tagged("NoAnswer")<{ readonly message: string }> {}
+
+export const noAnswer = (message: string): Effect.Effect<never, NoAnswer> =>
+  Effect.fail(new NoAnswer({ message }))
+
+type Answer<A> = Effect.Effect<A, SqlError | NoAnswer>
+
+/**
+ * Runs `use`, which uploads `bytes`, on a pooled connection. `use` runs in a separate fiber, so after a
+ * time-out the caller returns at once and does not wait for the driver to cancel the statement.
+ */
+type WithConnection = <A>(bytes: number, use: (connection: Connection) => Answer<A>) => Answer<A>
+
+const slowestMillisPerByte = 1 / linkBytesPerMilliMin
+/** This many uploads can share the slowest link, as a default pool's connections do. */
+const sharersMax = 4
+
+export function make(pool: Pool, answerMillis: number): WithConnection {
+  /** The time that an upload gets for each byte, in addition to `answerMillis`. */
+  let millisPerByte = 0
+  const expect = (millis: number): void => {
+    millisPerByte = Math.min(millis, sharersMax * slowestMillisPerByte)
+  }
+  // A `password` Effect can fail only with a defect, whose text could hold the secret.
+  const reserve = Effect.catchDefect(pool.reserve, () =>
+    noAnswer(
+      "a defect occurred while connecting; check the password file, or the `password` Effect of the client"
+    )
+  )
+  return <A>(bytes: number, use: (connection: Connection) => Answer<A>) =>
+    Effect.flatMap(RunningClock.now, (now) => {
+      // The time of a smaller statement says nothing about the link's rate.
+      const isLarge = 2 * sharersMax * bytes * slowestMillisPerByte > answerMillis
+      let stage: "connecting" | "testing" | "sent" = "connecting"
+      let limitMillis = answerMillis
+      let sinceMillis = now()
+      const restart = (): void => {
+        sinceMillis = now()
+      }
+      const work = Effect.gen(function* () {
+        const connection = yield* reserve
+        // If the limit also covered the wait for a connection, a busy pool would cancel every statement.
+        restart()
+        stage = "testing"
+        const uploadMillis = isLarge ? Math.floor(bytes * millisPerByte) : 0
+        // After a failover, the pool's other connections are dead too. None of them gets the longer limit.
+        if (uploadMillis > answerMillis) yield* connection.execute("SELECT 1", [], undefined)
+        stage = "sent"
+        limitMillis += uploadMillis
+        const sentAtMillis = now()
+        const socket = socketOf(connection)?.on("data", restart)
+        const result = yield* Effect.ensuring(
+          use(connection),
+          Effect.sync(() => socket?.off("data", restart))
+        )
+        if (isLarge) expect((2 * (now() - sentAtMillis)) / bytes)
+        return result
+      })
+      const wait = (answer: Answer<A>): Answer<A> => {
+        const duration = sinceMillis + limitMillis - now()
+        if (duration >= 1)
+          return RunningClock.timeoutOrElse(answer, { duration, orElse: () => wait(answer) })
+        if (stage === "connecting")
+          return noAnswer(`no connection within ${answerMillis} ms: ${pool.shortage}`)
+        if (stage === "sent" && isLarge) expect(Math.max(2 * millisPerByte, slowestMillisPerByte))
+        return noAnswer(`no answer within ${limitMillis} ms`)
+      }
+      return Effect.acquireUseRelease(
+        Effect.forkDetach(Effect.interruptible(Effect.scoped(work))),
+        (fiber) => wait(Fiber.join(fiber)),
+        (fiber) => Effect.sync(() => fiber.interruptUnsafe())
+      )
+    })
+}
+
+/** `@effect/sql-pg` reports no progress, so this reaches its private socket, as `CancelledCommits` does. */
+const socketOf = (connection: Connection): Duplex | undefined =>
+  (connection as { connection?: { base?: { session?: { socket?: Duplex } } } }).connection?.base
+    ?.session?.socket
