@@ -1,6 +1,6 @@
 /**
  * The base classes of the errors that a program can receive. They are Effect's tagged errors, except that
- * `console.error` prints the message and the stack too, and not only the fields.
+ * `console.error` prints the message and the stack too, and that `message` is a field like any `Error`'s.
  *
  * Proof: `test/package/PublicErrors.test.ts`.
  */
@@ -9,21 +9,40 @@ import * as Schema from "effect/Schema"
 
 /** Like `Schema.TaggedError`. */
 export const WithSchema = ((identifier?: string) =>
-  (...definition: [tag: string, fields: Schema.Struct.Fields]): unknown => {
-    const Base = Schema.TaggedError<Error>(identifier)(...definition)
-    showMessage(Reflect.get(Base, "prototype"))
-    return Base
-  }) as typeof Schema.TaggedError
+  (...definition: [tag: string, fields: Schema.Struct.Fields]): unknown =>
+    readable(Schema.TaggedError<Error>(identifier)(...definition))) as typeof Schema.TaggedError
 
 /** Like `Data.TaggedError`. */
-export const Tagged: typeof Data.TaggedError = (tag) => {
-  const Base = Data.TaggedError(tag)
+export const Tagged = ((tag: string) => readable(Data.TaggedError(tag))) as typeof Data.TaggedError
+
+function readable(base: unknown): unknown {
+  const Base = base as new (...given: Array<unknown>) => Error
   showMessage(Base.prototype)
-  return Base
+  return class extends Base {
+    constructor(...given: Array<unknown>) {
+      super(...given)
+      ownMessage(this)
+    }
+  }
+}
+
+/** Makes one of Effect's own errors behave like those of these classes. */
+export function adopt(error: Error): void {
+  showMessage(error)
+  ownMessage(error)
+}
+
+/** Frameworks assign to `message`, and `structuredClone` copies it only as a field. A getter allows neither. */
+function ownMessage(error: Error): void {
+  Object.defineProperty(error, "message", {
+    value: error.message,
+    configurable: true,
+    writable: true
+  })
 }
 
 /** Makes a tagged error, or every error with this prototype, print as Node's own errors do. */
-export function showMessage(target: object): void {
+function showMessage(target: object): void {
   const method = { value: asPlainError, configurable: true, writable: true }
   Object.defineProperty(target, Symbol.for("nodejs.util.inspect.custom"), method)
   if (target.toString === Error.prototype.toString)

@@ -81,3 +81,23 @@ it("logging an exported error shows its tag, message, stack, fields and cause, w
   expect(JSON.parse(JSON.stringify(cause))).toEqual({ _tag: "LockLost", name: "job" })
   expect(String(cause)).toMatch(/^LockLost: lock job/)
 })
+
+it("every exported error has its message as a field, which a framework can assign and a worker can copy", () => {
+  // Only the base classes of `ReadableError` have this method, and their constructor replaces the getter.
+  const inspect = Symbol.for("nodejs.util.inspect.custom")
+  const withGetter = [Public, Client, Extend, Shared]
+    .flatMap(errorPrototypesOf)
+    .filter((one) => Object.getOwnPropertyDescriptor(one, "message")?.get !== undefined)
+  const others = withGetter.filter((one) => one[inspect] !== Client.LockLost.prototype[inspect])
+  expect(withGetter.length).toBeGreaterThan(100)
+  expect(others.map(({ name }) => name)).toEqual([])
+
+  const cause = new Client.SpaceLow({ freeBytes: 1, freeBytesMin: 2 })
+  for (const error of [cause, new Client.ImportStopped({ count: 7, cause })]) {
+    const { message } = error
+    expect(structuredClone(error).message).toBe(message)
+    error.message = `while loading: ${message}`
+    expect(error.message).toBe(`while loading: ${message}`)
+    expect(Object.keys(error)).not.toContain("message")
+  }
+})
