@@ -67,6 +67,14 @@ Sealog.layer({ directory: "data", nodeName: "n1" })
 declare const replica: Replica["Service"]
 type Failure = Effect.Error<ReturnType<typeof replica.propose>>
 export const canFailWith = (stopped: NodeStopped): Failure => stopped
+export const describeCaught = (error: unknown): string => {
+  if (Client.Failure.isOpen(error)) return error.message
+  if (Client.Failure.mayRepeat(error)) return error._tag
+  if (error instanceof Error && Client.Failure.isRefused(error)) return error.message
+  return Client.Failure.mayRepeatIdempotent(error) ? error.message : ""
+}
+export const leaderOf = (error: Client.NotLeader | Client.KeyEmpty | Error) =>
+  Client.Failure.mayRepeat(error) ? Number(error.leader) : undefined
 // @ts-expect-error a result is bytes
 export const text: Effect.Effect<string, Failure> = replica.propose(new Uint8Array(1))
 
