@@ -123,6 +123,27 @@ const onDisk = Effect.fnUntraced(function* (sizeMebibytes: number) {
 })
 
 describe("sealog serve on a disk that fills up", () => {
+  it.live(
+    "names `sealog compact` if its log holds the space, and then takes puts again",
+    (context) =>
+      Effect.gen(function* () {
+        const disk = yield* onDisk(420)
+        if (typeof disk === "string") return context.skip(`no tmpfs here, reason: ${disk}`)
+        const node = yield* serve(disk.options)
+        const client = yield* PlainClient.connect(node.endpoint)
+        const sealog = (command: string) =>
+          Process.sealog(command, "--endpoint", join(disk.options.directory, "SOCKET"))
+        const save = client.put("document", Buffer.alloc(Limits.valueBytesMax))
+
+        const refused = yield* Effect.flip(Effect.repeat(save, { times: 200 }))
+        assert.match(refused.message, /not enough disk space.*its log holds.*`sealog compact`/)
+        const { stderr, stdout } = yield* sealog("status")
+        assert.match(stdout + stderr, /disk.*full.*sealog compact/s)
+        assert.strictEqual((yield* sealog("compact")).code, 0)
+        yield* save
+      })
+  )
+
   it.live("refuses writes but keeps serving reads, until there is space again", (context) =>
     Effect.gen(function* () {
       const disk = yield* onDisk(512)

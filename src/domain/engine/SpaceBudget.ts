@@ -46,6 +46,12 @@ export const isAmple = (freeBytes: number, marks: Pick<SpaceMarks, "freeBytesMin
 export const ampleBytesOf = ({ freeBytesMin }: Pick<SpaceMarks, "freeBytesMin">): number =>
   1.1 * freeBytesMin
 
+/** Whether `sealog compact` is the cure, if it returns `unusedBytes`. */
+export const makesRoom = (
+  unusedBytes: number,
+  { freeBytes, freeBytesMin }: { readonly freeBytes: number; readonly freeBytesMin: number }
+): boolean => isAmple(Math.min(freeBytes, freeBytesMin) + unusedBytes, { freeBytesMin })
+
 /**
  * The maximum disk space needed for writes that are applied in memory but are not in the state file yet. The
  * reservations of these writes have already been released, so `freeBytesMin` must include room for them.
@@ -64,11 +70,13 @@ export class SpaceBudget {
    * disk is measured again after each `release`, so that the value reflects the finished write.
    */
   private readonly freeBytes: () => number
+  private readonly logBytes: () => number
   private reservedBytes = 0
   /** The node to name in errors. */
   private readonly owner: { readonly nodeName?: NodeName }
 
-  constructor(marks: SpaceMarks, freeBytes: () => number, nodeName?: NodeName) {
+  constructor(marks: SpaceMarks, freeBytes: () => number, nodeName?: NodeName, logBytes = () => 0) {
+    this.logBytes = logBytes
     assertRelated(marks)
     this.owner = nodeName === undefined ? {} : { nodeName }
     this.marks = marks
@@ -113,9 +121,11 @@ export class SpaceBudget {
 
   private refusalOf(takenBytes: number, freeBytesMin: number): SpaceLow | undefined {
     const remainingBytes = this.freeBytes() - takenBytes
-    return remainingBytes < freeBytesMin
-      ? new SpaceLow({ freeBytes: Math.max(0, remainingBytes), freeBytesMin, ...this.owner })
-      : undefined
+    if (remainingBytes >= freeBytesMin) return undefined
+    const freeBytes = Math.max(0, remainingBytes)
+    const logBytes = this.logBytes()
+    const log = makesRoom(logBytes, { freeBytes, freeBytesMin }) && { logBytes }
+    return new SpaceLow({ freeBytes, freeBytesMin, ...this.owner, ...log })
   }
 }
 
