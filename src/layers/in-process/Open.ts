@@ -21,6 +21,7 @@ import * as KekProviderFile from "../encryption/KekProviderFile.ts"
 import * as KekProviderNone from "../encryption/KekProviderNone.ts"
 import * as Member from "../node/Member.ts"
 import { MemoryCluster } from "../node/MemoryCluster.ts"
+import * as NodeConfigLive from "../node/NodeConfigLive.ts"
 import * as Sealog from "../node/Sealog.ts"
 import { PlaintextOption } from "../node/StartEncryption.ts"
 import * as Jobs from "./Jobs.ts"
@@ -76,9 +77,11 @@ const client = Layer.unwrap(
 function memberOf({ directory, nodeName: name, plaintext }: OpenOptions) {
   // The member checks the name.
   const nodeName = (name ?? "n1") as NodeName
-  if (!directory) return Member.layerKvMemory({ cluster: new MemoryCluster([nodeName]), nodeName })
+  const options = { nodeName, settings: NodeConfigLive.alone }
+  if (!directory)
+    return Member.layerKvMemory({ ...options, cluster: new MemoryCluster([nodeName]) })
   return Layer.provide(
-    Member.layerKv({ directory, nodeName, beginSealed: plaintext !== true }),
+    Member.layerKv({ ...options, directory, beginSealed: plaintext !== true }),
     Layer.succeed(PlaintextOption, { name: "plaintext", value: true })
   )
 }

@@ -12,7 +12,7 @@ import { NodeName } from "../../domain/Ids.ts"
 import type { SettingRefused } from "../../domain/SettingRefused.ts"
 import * as NodeEvent from "../../domain/telemetry/NodeEvent.ts"
 import { KekProvider } from "../../services/encryption/KekProvider.ts"
-import type { NodeConfig, NodeSettingsInput } from "../../services/node/NodeConfig.ts"
+import type { NodeConfig, NodeSettings, NodeSettingsInput } from "../../services/node/NodeConfig.ts"
 import { isAbsent, isGiven, misspeltOf } from "../decorators/OptionArguments.ts"
 import * as NodeGlobals from "../runtime/NodeGlobals.ts"
 import * as NodeConfigLive from "./NodeConfigLive.ts"
@@ -123,9 +123,15 @@ export const check = Effect.fnUntraced(function* (options: Options) {
 })
 
 /** Runs {@link check}, and then provides the node's settings. */
-export const layer = (options: Options): Layer.Layer<NodeConfig, SettingRefused> =>
-  Layer.unwrap(Effect.map(check(options), () => NodeConfigLive.layerOf(options.settings)))
+export const layer = (
+  options: Options,
+  defaults?: Partial<NodeSettings>
+): Layer.Layer<NodeConfig, SettingRefused> =>
+  Layer.unwrap(Effect.map(check(options), () => NodeConfigLive.layerOf(options.settings, defaults)))
 
 /** Like {@link layer}, for a node that has no peers. */
-export const layerAlone = (options: Options): Layer.Layer<NodeConfig, SettingRefused> =>
-  Layer.unwrap(Effect.map(checkAlone(options), () => layer(options)))
+export const layerAlone = (
+  options: Options,
+  defaults?: Partial<NodeSettings>
+): Layer.Layer<NodeConfig, SettingRefused> =>
+  Layer.unwrap(Effect.map(checkAlone(options), () => layer(options, defaults)))
