@@ -56,7 +56,7 @@ export const listen = Effect.fnUntraced(function* (
           onSome: Effect.fnUntraced(function* (accepted) {
             const isByKey = !isLocal || (accepted.pin !== undefined && checksKeys())
             if (!isByKey && !(yield* admits(socket))) return
-            const peer = new PeerSocket(accepted.socket, accepted.pin)
+            const peer = new PeerSocket(accepted.socket, accepted.pin, socket)
             peer.onTrusted = () => slots.markIdentified(fibre)
             yield* accept(peer)
           })

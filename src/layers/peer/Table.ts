@@ -115,6 +115,10 @@ export class PeerTable {
     return !isSameAddress
   }
 
+  get peerCount(): number {
+    return this.entries.size
+  }
+
   peerOf(id: MemberId): Peer | undefined {
     return this.entries.get(id)?.sender.peer
   }

@@ -1,68 +1,17 @@
 /** Tests whole nodes over real sockets, with a log that is compacted early (SPEC §9, §15, §16). */
 
 import { expect, it } from "@effect/vitest"
-import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
-import * as Exit from "effect/Exit"
-import * as Layer from "effect/Layer"
-import * as Scope from "effect/Scope"
 import { keptPorts } from "../../../scripts/processes/KeptPort.ts"
 import * as BootstrapList from "../../../src/domain/peer/BootstrapList.ts"
-import * as AdmissionBootstrap from "../../../src/layers/admission/AdmissionBootstrap.ts"
-import * as KekProviderNone from "../../../src/layers/encryption/KekProviderNone.ts"
-import * as CsprngNode from "../../../src/layers/node/CsprngNode.ts"
-import * as Node from "../../../src/layers/node/Node.ts"
-import * as NodeConfigLive from "../../../src/layers/node/NodeConfigLive.ts"
-import * as NodeMemory from "../../../src/layers/node/NodeMemory.ts"
-import * as MemberChallengeSocket from "../../../src/layers/peer/MemberChallengeSocket.ts"
-import * as TransportSocket from "../../../src/layers/peer/TransportSocket.ts"
 import { MemoryDisk } from "../../../src/layers/storage/MemoryDisk.ts"
-import * as TelemetryLive from "../../../src/layers/telemetry/TelemetryLive.ts"
-import { Applier } from "../../../src/services/engine/Applier.ts"
-import { RaftEngine } from "../../../src/services/engine/RaftEngine.ts"
-import { KvStore } from "../../../src/services/requests/KvStore.ts"
-import { NodeIdentity } from "../../../src/services/storage/NodeIdentity.ts"
 import { until } from "../../contracts/Transport.ts"
-import { replicaKvOver } from "../../support/MemoryNode.ts"
-import { identityOf } from "../../support/NodeIdentities.ts"
+import * as TcpNode from "../../support/TcpNode.ts"
 
-const settings = NodeConfigLive.layer({
-  tickMillis: 20,
-  compactionEntries: 20,
-  compactionTailEntries: 5,
-  peerBackoffMillis: { min: 1, max: 50 }
-})
+const settings = { tickMillis: 20, compactionEntries: 20, compactionTailEntries: 5 }
 
-const nodeLayer = (list: BootstrapList.BootstrapList, at: number, disk: MemoryDisk) => {
-  const { address: listen, nodeName } = list[at]!
-  const telemetry = TelemetryLive.layer({ nodeName, groupId: Node.groupId })
-  const admission = AdmissionBootstrap.layer({ list, own: nodeName, hasKek: false })
-  const transport = TransportSocket.layer({ listen, clientEndpoint: Effect.succeed(undefined) })
-  const peers = Layer.merge(transport, MemberChallengeSocket.layer)
-  return replicaKvOver({ nodeName, peers }).pipe(
-    Layer.provide(Layer.provide(admission, telemetry)),
-    Layer.provide(NodeMemory.stores({ disk })),
-    Layer.provide(Layer.succeed(NodeIdentity, identityOf(at + 1))),
-    Layer.provide(Layer.mergeAll(KekProviderNone.layer, CsprngNode.layer, settings)),
-    Node.isolated
-  )
-}
-
-/** A node that runs until it is stopped. */
-const open = Effect.fnUntraced(function* (
-  list: BootstrapList.BootstrapList,
-  at: number,
-  disk: MemoryDisk
-) {
-  const scope = yield* Effect.acquireRelease(Scope.make(), (scope) => Scope.close(scope, Exit.void))
-  const context = yield* Layer.buildWithScope(nodeLayer(list, at, disk), scope)
-  return {
-    engine: Context.get(context, RaftEngine),
-    applier: Context.get(context, Applier),
-    store: Context.get(context, KvStore),
-    stop: Scope.close(scope, Exit.void)
-  }
-})
+const open = (list: BootstrapList.BootstrapList, at: number, disk: MemoryDisk) =>
+  TcpNode.open(list, at, disk, { settings })
 
 const bytes = (text: string) => new TextEncoder().encode(text)
 
