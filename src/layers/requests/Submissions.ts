@@ -3,13 +3,17 @@
  * deadline (SPEC §9).
  *
  * A request that times out before the engine has appended it is withdrawn, and fails as "not applied".
- * Proof: `test/layers/requests/Coordinator.test.ts`, `test/layers/front/WriteDeadline.test.ts`.
+ * A retry in a session takes over a request that is already appended, so its bytes cross a slow link once.
+ * Proof: `test/layers/requests/Coordinator.test.ts`, `CoordinatorRetries.test.ts`,
+ * `test/layers/front/WriteDeadline.test.ts`.
  */
 import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"
 import { ProposalTimedOut } from "../../domain/engine/Errors.ts"
 import type { GroupCommit } from "../../domain/engine/GroupCommit.ts"
+import type { Term } from "../../domain/Ids.ts"
 import { invariant } from "../../domain/Invariant.ts"
+import type { SessionSequence } from "../../domain/log/Request.ts"
 import { NodeConfig } from "../../services/node/NodeConfig.ts"
 import type { ProposeFailure } from "../../services/requests/Coordinator.ts"
 import { Telemetry } from "../../services/telemetry/Telemetry.ts"
@@ -41,6 +45,20 @@ export const make = Effect.fnUntraced(function* (
   const { admit, group, leave, slow, timeoutOrElse } = parts
   const { counters } = yield* Telemetry
   const { proposalTimeoutMillis } = yield* NodeConfig
+  /** The appended writes of sessions that have neither a caller nor an outcome yet. */
+  const orphans = new Map<string, AdmittedRequest>()
+  const addOrphan = (request: AdmittedRequest, session: SessionSequence) => {
+    const key = keyOf(session, request.term)
+    orphans.set(key, request)
+    request.resume = () => void orphans.delete(key)
+  }
+  const takeOrphan = ({ session, term }: AdmittedRequest): AdmittedRequest | undefined => {
+    if (orphans.size === 0 || session === undefined) return undefined
+    const key = keyOf(session, term)
+    const orphan = orphans.get(key)
+    orphans.delete(key)
+    return orphan
+  }
   /** Queues a request, or answers it at once if it is refused. */
   const take = (
     submission: Submission,
@@ -64,14 +82,21 @@ export const make = Effect.fnUntraced(function* (
       timeline: undefined,
       isAbandoned: false
     }
-    group.add(queued)
-    return queued
+    const orphan = takeOrphan(queued)
+    if (orphan === undefined) {
+      group.add(queued)
+      return queued
+    }
+    leave([queued])
+    orphan.resume = resume
+    return orphan
   }
   /** Runs when the caller stops waiting. A request that is in a batch leaves at the engine's turn. */
-  const withdraw = (queued: AdmittedRequest | undefined) => {
+  const withdraw = (queued: AdmittedRequest | undefined, isAnswered: boolean) => {
     if (queued === undefined) return
     slow.abandoned(queued)
     if (queued.stage === "waiting") queued.stage = "withdrawn"
+    else if (queued.session !== undefined && !isAnswered) addOrphan(queued, queued.session)
     if (!group.withdraw(queued)) return
     counters.proposals.withdrawn += 1
     leave([queued])
@@ -96,7 +121,9 @@ export const make = Effect.fnUntraced(function* (
         })
         // Queue all requests before waking the loop, because the loop forms a batch as soon as it wakes.
         if (remainingCount > 0) wake()
-        return Effect.sync(() => queued.forEach(withdraw))
+        return Effect.sync(() => {
+          for (const [at, each] of queued.entries()) withdraw(each, answers[at] !== undefined)
+        })
       })
       const timedOut = () => {
         const unknown = Result.fail(new ProposalTimedOut({ timeoutMillis: deadline.timeoutMillis }))
@@ -114,6 +141,10 @@ export const make = Effect.fnUntraced(function* (
     proposeAll: (all) => (all.length === 0 ? Effect.succeed([]) : submit(all, parts.wakeForFrame))
   }
 })
+
+/** An entry of an earlier term may never be committed, so only a retry in the same term finds it. */
+const keyOf = ({ sequence, sessionId }: SessionSequence, term: Term): string =>
+  `${term} ${sessionId} ${sequence}`
 
 /** Throws in the caller's fiber what encoding would throw in the coordinator's loop, and so halt the node. */
 function requireEncodable({ request, session }: Submission): void {
