@@ -10,6 +10,7 @@ import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Scope from "effect/Scope"
 import type { LogIndex, MemberId } from "../../domain/Ids.ts"
+import * as Limits from "../../domain/Limits.ts"
 import type { Status } from "../../domain/raft/Status.ts"
 import { LogCompaction } from "../../services/engine/LogCompaction.ts"
 import { DamageMark } from "../../services/integrity/DamageMark.ts"
@@ -18,9 +19,10 @@ import { FreeSpace } from "../../services/storage/FreeSpace.ts"
 import { StateStore } from "../../services/storage/StateStore.ts"
 
 const pollMillis = 1_000
-/** The hold ends if the member acknowledges nothing new for this many polls. */
-const idlePollsMax = 60
-const pollsMax = 3_600
+/** Returns how many polls pass while `bytes` cross the slowest link. */
+const pollsOf = (bytes: number): number => bytes / Limits.linkBytesPerMilliMin / pollMillis
+/** The hold ends after this many polls without progress. Two followers may each receive the largest entry. */
+const idlePollsMax = pollsOf(2 * Limits.entryDataBytesMax)
 
 /** Holds the entries after `index` for a transfer's scope. If that scope succeeds, the hold lasts longer. */
 export type CatchUpHold = (
@@ -33,7 +35,7 @@ export const make = Effect.fnUntraced(function* (status: () => Status) {
   const mark = yield* DamageMark
   const space = yield* FreeSpace
   const store = yield* StateStore
-  const { freeBytesMin } = yield* NodeConfig
+  const { compactionBytes, freeBytesMin } = yield* NodeConfig
   const engineScope = yield* Effect.scope
   const spareBytes = (): number => {
     const stateBytes = mark.unlessDamaged(() => store.sizeOf().usedBytes) ?? 0
@@ -41,6 +43,8 @@ export const make = Effect.fnUntraced(function* (status: () => Status) {
   }
   /** A member has caught up once it has everything that was committed at the previous poll. */
   const caughtUp = Effect.fnUntraced(function* (peer: MemberId) {
+    // By then, the member has received more than the log may hold.
+    const pollsMax = idlePollsMax + pollsOf(compactionBytes + spareBytes())
     let idleCount = 0
     for (let count = 0; count < pollsMax && idleCount < idlePollsMax; count++) {
       const before = status()
