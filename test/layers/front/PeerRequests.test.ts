@@ -8,6 +8,7 @@ import * as Fiber from "effect/Fiber"
 import * as Layer from "effect/Layer"
 import * as Scope from "effect/Scope"
 import type { MemberId, NodeName } from "../../../src/domain/Ids.ts"
+import * as Limits from "../../../src/domain/Limits.ts"
 import { PeerRefused } from "../../../src/domain/peer/Errors.ts"
 import * as ForwardedOutcome from "../../../src/layers/front/ForwardedOutcome.ts"
 import * as MemberConnectionSocket from "../../../src/layers/front/MemberConnectionSocket.ts"
@@ -16,6 +17,8 @@ import { MemberConnection } from "../../../src/services/front/MemberConnection.t
 import { Transport } from "../../../src/services/peer/Transport.ts"
 import { describeMemberConnection } from "../../contracts/MemberConnection.ts"
 import { allKnown, until } from "../../contracts/Transport.ts"
+import * as Link from "../../nemesis/Link.ts"
+import * as Proxy from "../../nemesis/Proxy.ts"
 import { identityOf } from "../../support/NodeIdentities.ts"
 import { peerOf } from "../../support/PeerIdentities.ts"
 import * as Stub from "../../support/ProcessStubServices.ts"
@@ -122,6 +125,46 @@ describe("requests that one member sends to another member's peer port", () => {
       const { connection, one, two } = yield* open({ beforeWrite: Effect.void })
       two.post.transport.setPeers([peerOf(1, one.address.port)], allKnown)
       assert.strictEqual((yield* Effect.flip(put(connection)))._tag, "NotLeader")
+    })
+  )
+})
+
+describe("over a slow link, a forwarded write", () => {
+  /** Meters the way from member 1 to member 2. `write` counts the requests that it hands over. */
+  const openSlow = Effect.gen(function* () {
+    const { connection, one, two } = yield* open({ beforeWrite: Effect.void })
+    const proxy = yield* Proxy.open({ target: two.address, random: () => 0 })
+    const peer = { ...peerOf(2, proxy.address.port), pin: identityOf(2).pin }
+    one.post.transport.setPeers([peer], allKnown)
+    yield* Effect.eventually(put(connection))
+    proxy.set(Link.joined({ toTarget: Link.slow(125_000) }))
+    const sent = { count: 0 }
+    const write = (bytes: number) =>
+      connection.ask(2 as MemberId, (rpc) => {
+        sent.count += 1
+        return rpc.KvPut({ key: new Uint8Array([1]), value: new Uint8Array(bytes) })
+      })
+    return { proxy, sent, write }
+  })
+
+  it.live("is answered although its upload outlasts the time-out for silence", () =>
+    Effect.gen(function* () {
+      const { write } = yield* openSlow
+      assert.hasAnyKeys(yield* write(600_000), ["revision"])
+    })
+  )
+
+  it.live("is not queued behind the uploads of callers that have given up", () =>
+    Effect.gen(function* () {
+      const { proxy, sent, write } = yield* openSlow
+      const attemptCount = 32
+      for (let attempt = 0; attempt < attemptCount; attempt++) {
+        yield* Effect.ignore(Effect.timeout(write(Limits.valueBytesMax), 30))
+      }
+      // The buffers of the kernel take the first few.
+      assert.isBelow(sent.count, attemptCount / 2)
+      proxy.set(Link.joined())
+      assert.hasAnyKeys(yield* Effect.eventually(write(1)), ["revision"])
     })
   )
 })
