@@ -32,7 +32,7 @@ export function adopt(error: Error): void {
   ownMessage(error)
 }
 
-/** Frameworks assign to `message`, and `structuredClone` copies it only as a field. A getter allows neither. */
+/** Frameworks assign to `message`, and `structuredClone` copies only a field. A getter allows neither. */
 function ownMessage(error: Error): void {
   Object.defineProperty(error, "message", {
     value: error.message,
