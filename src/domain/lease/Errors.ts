@@ -79,7 +79,7 @@ export class LockLost extends ReadableError.WithSchema<LockLost>()("LockLost", {
   name: Schema.String
 }) {
   override get message() {
-    return `lock ${this.name} is lost: its lease has ended, its client was closed, or an outage, a blocked thread or a suspend prevented its renewal. Another process might hold the lock now. The work that the lock protects may have completed; if it still runs, stop it before you take the lock again. For a longer lifetime, raise \`lockTtl\` of connect, \`ttl\` of SealogLocks.layer, or --ttl of \`sealog lock\``
+    return `lock ${this.name} is lost: its lease has ended, its client was closed, or an outage, a blocked thread or a suspend prevented its renewal. Another process might hold the lock now. The work that the lock protects may have completed; if it still runs, stop it before you take the lock again. For a longer lifetime, raise the option \`lockTtl\` or \`ttl\``
   }
 }
 

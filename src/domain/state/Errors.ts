@@ -36,7 +36,7 @@ export class DataDirectoryLocked extends ReadableError.WithSchema<DataDirectoryL
 ) {
   override get message() {
     if (this.isSameProcess === true) {
-      return `data directory ${this.directory} is in use by another layer of this program; create the node's Effect layer once and provide it once, or choose another directory`
+      return `data directory ${this.directory} is in use by another node of this program; start that node once and share it, or choose another directory. If a dev server reloads your modules, keep the node on globalThis`
     }
     return `data directory ${this.directory} is in use by another process; stop that process first, or choose another directory`
   }

@@ -164,7 +164,7 @@ const hasPipe = (command: string): boolean =>
  */
 export const layer = (options: Options): Layer.Layer<KekProvider> => {
   const { timeoutMillis = defaultTimeoutMillis } = options
-  const source = "--kek-command"
+  const source = "the KEK command"
   if (options.command.trim() === "") {
     const advice = "pass a command that prints the KEK"
     const problem = { detail: "the command is empty", advice, isTemporary: false }

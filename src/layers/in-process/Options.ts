@@ -42,7 +42,7 @@ export const check = Effect.fnUntraced(function* (
   // Each process would found a store of its own.
   for (const name of ["bootstrap", "join"]) {
     if (!isGiven(Reflect.get(options, name)) && !misspeltOf(options, "bootstrap")) continue
-    const advice = "For a cluster, use connect, or a layer of Member"
+    const advice = "For a cluster, run `sealog serve`, and use connect"
     return yield* invalid(name, `omitted, because open starts a single node. ${advice}`)
   }
   const unknownNames = Object.keys(options).filter((name) => !names.includes(name))

@@ -16,12 +16,12 @@ it("the advice for a replaced KEK file warns of a removed KEK before it mentions
   expect(RestartRisk.remedyOf("kek")).toMatch(/a KEK that you have removed.*slot add/)
 })
 
-it.live("a pipe as --kek-file gets the advice to use --kek-command", () =>
+it.live("a pipe as --kek-file gets the advice to use a KEK command", () =>
   Effect.gen(function* () {
     const pipe = yield* newPath
     execFileSync("mkfifo", [pipe])
     const refused = yield* run([...loadKek, "--kek-file", pipe])
-    assertRefused(refused, /pipe.*--kek-command.*KekUnavailable/)
+    assertRefused(refused, /pipe.*KEK command.*KekUnavailable/)
     expect(refused.stderr).not.toContain("read access")
   })
 )

@@ -102,7 +102,7 @@ describe("client requests at a busy node", () => {
       assert.strictEqual(rejection._tag, "RequestDied")
       assert.match(
         rejection.message,
-        /too many requests are waiting \(3 proposals.*concurrency: 256/
+        /too many requests are waiting \(3 proposals.*fewer calls at once/
       )
       // A new client's liveness check is still answered.
       yield* PlainClient.connect(at)
