@@ -256,3 +256,44 @@ export function embedSuite(project: string, programs: ReadonlyArray<Program>): v
     })
   }
 }
+
+/** Runs the recipes of docs/embed/open.md. */
+export function openSuite(project: string, page: string): void {
+  it("runs the recipes of docs/embed/open.md, which survive a reload and a build, and restore a backup", async () => {
+    const cwd = mkdtempSync(join(project, "open-"))
+    const HOME = newFolderBeside(project)
+    const [module, save, restore] = Array.from(
+      page.matchAll(/^```(?:js|sh)\n(.*?)^```$/gms),
+      ([, text]) => text!
+    )
+    const restoreLine = restore!.replace("~", HOME).trim().split(" ").slice(1)
+    writeFileSync(join(cwd, "store.js"), module!)
+    writeFileSync(
+      join(cwd, "main.js"),
+      `import { execFileSync } from "node:child_process"
+      import { existsSync, renameSync } from "node:fs"
+      import { open } from "sealog"
+      const sealog = (...line) => execFileSync(process.execPath, [${JSON.stringify(commandOf(project))}, ...line])
+      const kekFile = process.env.HOME + "/app.kek"
+      const [first, reloaded] = [await import("./store.js?1"), await import("./store.js?2")]
+      console.log("opened by the import:", existsSync("data"))
+      console.log(await first.getStore().catch(({ name }) => name))
+      sealog("kek", "generate", "--out", kekFile)
+      await (await first.getStore()).put("token", "kept")
+      const store = await reloaded.getStore()
+      ${save}
+      await store.close()
+      renameSync("data", "aside")
+      sealog(...${JSON.stringify(restoreLine)})
+      const restored = await open({ directory: "data", kekFile })
+      console.log(await restored.getText("token"))
+      await restored.close()`
+    )
+    const variables = { ...ProgramRun.keepsCompiled, HOME }
+    const { stderr, stdout } = await ProgramRun.run(process.execPath, ["main.js"], {
+      cwd,
+      variables
+    })
+    expect(stdout, stderr).toBe("opened by the import: false\nKekUnavailable\nkept\n")
+  })
+}

@@ -328,6 +328,7 @@ describe("the npm package, installed in another project,", () => {
 describe("the manual:", () => {
   ManualSuite.readmeSuite(consumer)
   ManualSuite.developSuite(consumer, manual)
+  ManualSuite.openSuite(consumer, Manual.page("embed/open"))
   ManualSuite.embedSuite(consumer, manual.printing)
 
   it("runs the README's cluster program, which confirms full encryption with all three members up, but not with only two", async ({
