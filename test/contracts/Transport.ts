@@ -14,12 +14,12 @@ export const member = (id: number) => id as MemberId
 /** A configuration that knows every member id that a test uses. */
 export const allKnown = { nextMemberId: member(1000) }
 
-/** Returns a heartbeat that carries a number to identify it. */
+/** Returns a heartbeat that carries a number to identify it. Its own term keeps it from replacing another. */
 export const numbered = (from: number, to: number, number: number): Message => ({
   _tag: "Heartbeat",
   from: member(from),
   to: member(to),
-  term: 1 as Term,
+  term: (1 + number) as Term,
   commit: 0 as LogIndex,
   readPosition: number
 })

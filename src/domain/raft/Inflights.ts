@@ -17,7 +17,7 @@ export interface InflightLimits {
 interface Inflight {
   /** The log index of the last entry in the message. */
   readonly last: LogIndex
-  /** The total size of the data of the message's entries. */
+  /** The total size of the message's entries. */
   readonly bytes: number
 }
 

@@ -33,8 +33,8 @@ export interface Options {
   /** The maximum number of appends in flight to one follower. */
   readonly inflightMessagesMax: number
   /**
-   * The maximum size of the entry data in flight to one follower. This option must be at least
-   * `messageBytesMax`. The last append may take the total over the limit.
+   * The maximum size of the entries in flight to one follower, as measured by `Entry.bytesOf`. The last append
+   * may take the total over the limit.
    */
   readonly inflightBytesMax: number
   /**
@@ -67,9 +67,8 @@ export function check(options: Options): void {
     options.electionTicks > options.heartbeatTicks,
     "an election time-out is longer than a heartbeat interval"
   )
-  invariant(options.inflightMessagesMax > 0, "at least one append may be in flight")
   invariant(
-    options.inflightBytesMax >= options.messageBytesMax,
-    "a full append fits in the in-flight window"
+    options.inflightMessagesMax > 0 && options.inflightBytesMax > 0,
+    "at least one append may be in flight"
   )
 }

@@ -14,6 +14,11 @@ import * as Position from "./Position.ts"
 export interface Probe {
   readonly _tag: "Probe"
   isPaused: boolean
+  /**
+   * True once a probe has carried the entries from `next` on. Each heartbeat response repeats the probe, and
+   * on a slow link many of them arrive while those entries are under way. So a repeated probe is empty.
+   */
+  hasSentEntries: boolean
 }
 
 /**
@@ -37,6 +42,8 @@ export interface AwaitSnapshot {
 
 export type Flow = Probe | Replicate | AwaitSnapshot
 
+const newProbe = (): Probe => ({ _tag: "Probe", isPaused: false, hasSentEntries: false })
+
 /**
  * **Invariants**
  * 1. `match < next`.
@@ -51,7 +58,7 @@ export class Progress {
    * Whether the member has responded since the last quorum check. The leader always counts itself as active.
    */
   isRecentlyActive: boolean
-  private currentFlow: Flow = { _tag: "Probe", isPaused: false }
+  private currentFlow: Flow = newProbe()
   /**
    * The highest commit index that is assumed to have reached the member. When messages seem to be lost, the
    * leader lowers this field, so that the commit index is sent again.
@@ -81,6 +88,16 @@ export class Progress {
   }
 
   /**
+   * Whether the next append may carry entries. Otherwise it is empty. If the earlier appends were all lost,
+   * the response to the empty append lets replication resume.
+   */
+  get canSendEntries(): boolean {
+    const flow = this.currentFlow
+    if (flow._tag === "Probe") return !flow.hasSentEntries
+    return flow._tag === "Replicate" && !flow.inflights.isFull
+  }
+
+  /**
    * Switches to probing: sending one append at a time to find where the logs match. After a delivered
    * snapshot, probing starts at the entry after the snapshot, even if the member has not acknowledged the
    * snapshot yet.
@@ -92,7 +109,7 @@ export class Progress {
       currentFlow._tag === "Snapshot"
         ? Position.larger(afterMatch, Position.after(currentFlow.pendingIndex))
         : afterMatch
-    this.currentFlow = { _tag: "Probe", isPaused: false }
+    this.currentFlow = newProbe()
     this.lowerCommitSent()
   }
 
@@ -117,7 +134,7 @@ export class Progress {
    */
   snapshotReported(isDelivered: boolean): void {
     invariant(this.currentFlow._tag === "Snapshot", "a report is about a snapshot being sent")
-    if (!isDelivered) this.currentFlow = { _tag: "Probe", isPaused: false }
+    if (!isDelivered) this.currentFlow = newProbe()
     this.becomeProbe()
     this.pause()
   }
@@ -127,7 +144,8 @@ export class Progress {
     const { currentFlow } = this
     invariant(currentFlow._tag !== "Snapshot", "no append is sent while a snapshot is awaited")
     if (currentFlow._tag === "Probe") {
-      if (append.count > 0) currentFlow.isPaused = true
+      currentFlow.hasSentEntries ||= append.count > 0
+      currentFlow.isPaused = currentFlow.hasSentEntries
       return
     }
     if (append.count > 0) {
@@ -173,7 +191,9 @@ export class Progress {
       return true
     }
     if (Position.before(this.next) !== rejectedIndex) return false
-    this.next = Position.larger(Position.smaller(rejectedIndex, Position.after(hint)), afterMatch)
+    const next = Position.larger(Position.smaller(rejectedIndex, Position.after(hint)), afterMatch)
+    if (next !== this.next && this.currentFlow._tag === "Probe") this.currentFlow = newProbe()
+    this.next = next
     this.lowerCommitSent()
     this.resume()
     return true

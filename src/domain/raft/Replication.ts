@@ -56,12 +56,9 @@ export function trySendAppend(
     trySendSnapshot(state, progress, to)
     return undefined
   }
-  // While the maximum number of appends or bytes is in flight, send only empty appends. If the earlier
-  // appends were all lost, the response to an empty append lets replication resume.
-  const entries =
-    progress.flow._tag === "Replicate" && progress.flow.inflights.isFull
-      ? []
-      : log.entriesFrom(progress.next, state.options.messageBytesMax)
+  const entries = progress.canSendEntries
+    ? log.entriesFrom(progress.next, state.options.messageBytesMax)
+    : []
   invariant(entries !== undefined, "an entry is not compacted if the previous entry has a term")
   if (entries.length === 0 && !evenIfEmpty) return undefined
   send(state, {
@@ -73,7 +70,7 @@ export function trySendAppend(
     entries,
     commit: log.committed
   })
-  progress.appendSent({ count: entries.length, bytes: Entry.dataBytesOf(entries) })
+  progress.appendSent({ count: entries.length, bytes: Entry.totalBytesOf(entries) })
   progress.commitIndexSent(log.committed)
   return entries
 }

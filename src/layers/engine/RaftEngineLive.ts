@@ -27,6 +27,7 @@ import * as DamageHalt from "../../domain/integrity/DamageHalt.ts"
 import * as StateDamage from "../../domain/integrity/StateDamage.ts"
 import * as Limits from "../../domain/Limits.ts"
 import { preferFenced } from "../../domain/log/Errors.ts"
+import { windowBytesOf } from "../../domain/peer/SendQueue.ts"
 import type { Message } from "../../domain/raft/Message.ts"
 import * as Position from "../../domain/raft/Position.ts"
 import type { Raft } from "../../domain/raft/Raft.ts"
@@ -385,7 +386,8 @@ const makeCore = Effect.gen(function* () {
         electionTicks + Math.floor(random.nextDoubleUnsafe() * electionTicks),
       messageBytesMax: Limits.appendBytesMax,
       inflightMessagesMax: 256,
-      inflightBytesMax: 64 * Limits.mebibyte,
+      // Both the send queue and the receiver drop the appends that they have no room for.
+      inflightBytesMax: windowBytesOf(Math.min(config.peerQueueBytesMax, config.receivedBytesMax)),
       uncommittedBytesMax: config.uncommittedBytesMax,
       committedBytesPerReadyMax: config.applyBytesMax,
       preVote: true,

@@ -171,7 +171,7 @@ describe("creating a Raft core", () => {
     { heartbeatTicks: 0 },
     { electionTicks: 3, heartbeatTicks: 3 },
     { inflightMessagesMax: 0 },
-    { messageBytesMax: 10, inflightBytesMax: 9 }
+    { inflightBytesMax: 0 }
   ])("throws on invalid or contradictory options: %o", (options) => {
     expect(() => new Node(options)).toThrow()
   })

@@ -63,6 +63,35 @@ describe("a follower whose log the leader is probing for a matching entry", () =
     expect(only("Append", node.propose("b"))).toEqual([])
   })
 
+  it("gets the entries of a probe once, however many heartbeats it answers", () => {
+    const node = new Node().lead()
+    node.propose("a")
+    node.raft.reportUnreachable(member(2))
+    const sent = [1, 2, 3].flatMap(() => [
+      ...node.receive(heartbeatResponse(2)),
+      ...node.propose("b")
+    ])
+    const probes = only("Append", sent).filter(({ to }) => to === 2)
+    expect(probes.map(({ entries, previous }) => [previous.index, entries.length])).toEqual([
+      [1, 1],
+      [1, 0],
+      [1, 0]
+    ])
+  })
+
+  it("gets the entries of a lost probe once it acknowledges the repeated probe", () => {
+    const node = elected()
+    node.receive(heartbeatResponse(2))
+    expect(only("Append", node.acknowledge(2, 0))).toMatchObject([{ entries: [{ index: 1 }] }])
+  })
+
+  it("gets entries with the first probe at each new position", () => {
+    const node = elected({ stored: entriesFrom(1, 1, 1), hardState: { term: term(1) } })
+    node.receive(heartbeatResponse(2, 2))
+    const [probe] = only("Append", node.receive(reject(2, 2, at(1, 1), 2)))
+    expect(probe?.entries.map((each) => each.index)).toEqual([2, 3])
+  })
+
   it("is streamed the remaining entries once it acknowledges a probe", () => {
     const node = elected()
     node.raft.propose([draft("a"), draft("b")])
@@ -149,7 +178,7 @@ describe("a follower to which the leader streams entries", () => {
   })
 
   it("gets no more appends once its unacknowledged entries exceed inflightBytesMax", () => {
-    const node = replicating({ messageBytesMax: 4, inflightBytesMax: 5 })
+    const node = replicating({ messageBytesMax: 4, inflightBytesMax: Entry.overheadBytes + 5 })
     const count = () => only("Append", node.propose("xxxx")).filter(({ to }) => to === 2).length
     expect([count(), count(), count()]).toEqual([1, 1, 0])
   })
