@@ -29,6 +29,7 @@ export interface Facts {
   /** Returns the last index that the member is known to have. */
   readonly matchOf: (id: MemberId) => LogIndex | undefined
   readonly isReachable: (id: MemberId) => boolean
+  readonly isFallingBehind: (id: MemberId) => boolean
   /** Whether the cluster has DEKs, which every member must be able to use. */
   readonly isEncrypted: boolean
   /** A learner can be promoted only if it lacks at most this many committed entries. */
@@ -143,7 +144,8 @@ export const lagging = (facts: Facts, member: Member): Errors.LearnerLagging =>
     nodeName: member.nodeName,
     lag: lagOf(facts, member),
     lagMax: facts.lagMax,
-    ...(facts.members.byId.get(member.id)?.isJoining && { isJoining: true })
+    ...(facts.members.byId.get(member.id)?.isJoining && { isJoining: true }),
+    ...(facts.isFallingBehind(member.id) && { isFallingBehind: true })
   })
 
 /** Why a member cannot be removed. */

@@ -10,6 +10,7 @@ import { MemberId, NodeName } from "../Ids.ts"
 import * as ReadableError from "../ReadableError.ts"
 import * as RescueAdvice from "../RescueAdvice.ts"
 import * as ShellCommand from "../ShellCommand.ts"
+import * as Lag from "./Lag.ts"
 
 /** No member has this name. */
 export class MemberUnknown extends ReadableError.WithSchema<MemberUnknown>()("MemberUnknown", {
@@ -124,20 +125,25 @@ export class MembershipChangeInProgress extends ReadableError.WithSchema<Members
   }
 }
 
-/** The learner is too far behind to be promoted. It stays a learner and keeps catching up. */
+/** The learner is too far behind to be promoted. It stays a learner and keeps receiving the log. */
 export class LearnerLagging extends ReadableError.WithSchema<LearnerLagging>()("LearnerLagging", {
   nodeName: NodeName,
   /** The number of committed entries that the learner has not acknowledged. */
   lag: Schema.Int,
   lagMax: Schema.Int,
   /** Present if the leader promotes the learner by itself, once the learner has caught up. */
-  isJoining: Schema.optionalKey(Schema.Literal(true))
+  isJoining: Schema.optionalKey(Schema.Literal(true)),
+  /** Present if the learner receives the log more slowly than the log grows. */
+  isFallingBehind: Schema.optionalKey(Schema.Literal(true))
 }) {
   override get message() {
+    const growth = this.isFallingBehind
+      ? `, and ${Lag.growthOf(this.nodeName)}: ${Lag.growthRemedy}`
+      : ""
     const next = this.isJoining
       ? "The leader promotes it once it has caught up; `member list` shows its progress"
       : `Wait until \`member list\` shows that it has caught up, then run \`member promote ${this.nodeName}\``
-    return `${this.nodeName} is a learner and is ${this.lag} log entries behind (the limit is ${this.lagMax}), so it cannot become a voter yet. ${next}`
+    return `${this.nodeName} is a learner and is ${this.lag} log entries behind (the limit is ${this.lagMax}), so it cannot become a voter yet${growth}. ${next}`
   }
 }
 

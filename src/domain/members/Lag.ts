@@ -16,3 +16,14 @@ export const among = (
   { lastIndex }: { readonly lastIndex: number }
 ): number =>
   of({ commitIndex: Math.max(0, ...statuses.map(({ commitIndex }) => commitIndex)), lastIndex })
+
+/** Whether the leader, if it is among `statuses`, reports that the lag of this member grows. */
+export const isGrowing = (
+  statuses: ReadonlyArray<{ readonly fallingBehind?: ReadonlyArray<string> }>,
+  nodeName: string
+): boolean => statuses.some(({ fallingBehind }) => fallingBehind?.includes(nodeName) === true)
+
+export const growthOf = (nodeName: string): string =>
+  `the lag of ${nodeName} grows, because the writes outrun its link or its disk`
+
+export const growthRemedy = "slow down the writers"

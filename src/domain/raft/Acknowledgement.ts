@@ -4,7 +4,7 @@
  * An acknowledgement from another term is never counted: `Step.ts` drops it before calling this module.
  * Proof: `paper.test.ts`, `Simulation.test.ts`.
  */
-import type { MemberId } from "../Ids.ts"
+import type { LogIndex, MemberId } from "../Ids.ts"
 import type { AppendResponse, HeartbeatResponse } from "./Message.ts"
 import * as Position from "./Position.ts"
 import type { Progress } from "./Progress.ts"
@@ -52,7 +52,7 @@ function handleMatch(
   progress: Progress,
   { from, index }: AppendResponse
 ): void {
-  updateFlow(state, progress, index)
+  updateFlow(state, leader, progress, index)
   const isPeer = from !== state.id
   if (tryCommit(state, leader)) {
     releaseEarlyReads(state, leader)
@@ -67,14 +67,23 @@ function handleMatch(
   }
 }
 
-function updateFlow(state: State, progress: Progress, index: AppendResponse["index"]): void {
+function updateFlow(
+  state: State,
+  { appendedBytes, ticks }: Leader,
+  progress: Progress,
+  index: LogIndex
+): void {
   const { flow } = progress
   switch (flow._tag) {
     case "Probe":
       progress.becomeReplicate()
       break
     case "Replicate":
-      flow.inflights.freeThrough(index)
+      flow.lag.acknowledged(flow.inflights.freeThrough(index), index, {
+        ticks,
+        appendedBytes,
+        lastIndex: state.log.lastIndex
+      })
       break
     case "Snapshot":
       // If the leader's log contains the next entry that the member needs, go back to sending entries. Do so

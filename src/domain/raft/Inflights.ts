@@ -45,8 +45,9 @@ export class Inflights {
     this.bytes += bytes
   }
 
-  /** Frees every message that ends at or before the acknowledged `index`. */
-  freeThrough(index: LogIndex): void {
+  /** Frees every message that ends at or before the acknowledged `index`. Returns their size. */
+  freeThrough(index: LogIndex): number {
+    const before = this.bytes
     let count = 0
     for (const inflight of this.window) {
       if (inflight.last > index) break
@@ -54,5 +55,6 @@ export class Inflights {
       count++
     }
     if (count > 0) this.window = this.window.slice(count)
+    return before - this.bytes
   }
 }

@@ -8,6 +8,7 @@
 import type { LogIndex } from "../Ids.ts"
 import { invariant } from "../Invariant.ts"
 import { type InflightLimits, Inflights } from "./Inflights.ts"
+import { LagTrend } from "./LagTrend.ts"
 import * as Position from "./Position.ts"
 
 /** The end of the member's log is unknown, so the leader sends one append and waits for the response. */
@@ -27,6 +28,7 @@ export interface Probe {
 export interface Replicate {
   readonly _tag: "Replicate"
   readonly inflights: Inflights
+  readonly lag: LagTrend
   /**
    * True if `inflights` is full. The leader then sends only one empty append per heartbeat response, to find
    * out whether the appends in flight were lost.
@@ -117,6 +119,7 @@ export class Progress {
     this.currentFlow = {
       _tag: "Replicate",
       inflights: new Inflights(this.limits),
+      lag: new LagTrend(),
       isPaused: false
     }
     this.next = Position.after(this.match)

@@ -114,6 +114,7 @@ export function broadcastHeartbeat(state: State, leader: Leader): void {
 export function appendOwn(state: State, leader: Leader, entries: ReadonlyArray<Entry.Entry>): void {
   state.log.append(entries)
   leader.uncommittedBytes += Entry.dataBytesOf(entries)
+  leader.appendedBytes += Entry.totalBytesOf(entries)
   send(state, {
     _tag: "AppendResponse",
     from: state.id,

@@ -34,6 +34,10 @@ export interface Leader {
   /** The progress of each member, including the leader, ordered by id. */
   progress: ReadonlyMap<MemberId, Progress>
   ticksSinceHeartbeat: number
+  /** The ticks of this term. */
+  ticks: number
+  /** The size of all entries of this term, as measured by `Entry.bytesOf`. */
+  appendedBytes: number
   /** The target of a leadership transfer. No proposal is accepted while it is set. */
   transferee: MemberId | undefined
   /** No membership change is accepted until this index has been applied. */

@@ -16,6 +16,8 @@ export interface PeerStatus {
   readonly pendingSnapshot: LogIndex | undefined
   readonly inflightCount: number
   readonly isInflightFull: boolean
+  /** True if the member receives entries, but the log grows faster. */
+  readonly isFallingBehind: boolean
 }
 
 /** The status is a copy, so it does not change when the core does. */
@@ -67,6 +69,7 @@ export function peerStatusOf(progress: Progress): PeerStatus {
     isRecentlyActive,
     pendingSnapshot: flow._tag === "Snapshot" ? flow.pendingIndex : undefined,
     inflightCount: flow._tag === "Replicate" ? flow.inflights.count : 0,
-    isInflightFull: flow._tag === "Replicate" && flow.inflights.isFull
+    isInflightFull: flow._tag === "Replicate" && flow.inflights.isFull,
+    isFallingBehind: flow._tag === "Replicate" && flow.lag.isGrowing
   }
 }

@@ -25,6 +25,7 @@ function tickOther(state: State): void {
 
 function tickLeader(state: State, leader: Leader): void {
   const { electionTicks, heartbeatTicks } = state.options
+  leader.ticks++
   leader.ticksSinceHeartbeat++
   state.ticksSinceElection++
   if (state.ticksSinceElection >= electionTicks) {

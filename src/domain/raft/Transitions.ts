@@ -49,6 +49,8 @@ export function becomeLeader(state: State): void {
       Membership.allMembers(state.membership).map((id) => [id, initialProgress(state, id)])
     ),
     ticksSinceHeartbeat: 0,
+    ticks: 0,
+    appendedBytes: 0,
     transferee: undefined,
     // Any unapplied entry might be a membership change. Instead of scanning the log, refuse new changes until
     // all existing entries are applied.

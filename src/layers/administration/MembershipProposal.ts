@@ -39,6 +39,7 @@ export const makeFacts = Effect.gen(function* () {
       commit,
       matchOf: (id) => progress.get(id)?.match,
       isReachable: (id) => connections.some(({ isConnected, peer }) => peer === id && isConnected),
+      isFallingBehind: (id) => progress.get(id)?.isFallingBehind === true,
       isEncrypted: sidecar.state().active.raft !== 0,
       lagMax
     }

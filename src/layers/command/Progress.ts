@@ -33,6 +33,8 @@ export type Task = ProgressMeter.Task
 /** The progress of a task that runs elsewhere while the command waits. */
 export interface Seen extends Task {
   readonly done: number
+  /** Why the task will not end at its present pace. The line shows this text instead of the progress. */
+  readonly obstacle?: string
 }
 
 const formatCount = (count: number): string => Math.round(count).toLocaleString("en")
@@ -146,6 +148,7 @@ export class Waiting {
   }
 
   lineAt(atMillis: number, seen: Seen | undefined): string {
+    if (seen?.obstacle !== undefined) return `${this.what}: ${seen.obstacle}`
     const isNext = this.first === undefined || (seen?.done ?? 0) < this.first.seen.done
     if (isNext) this.first = seen && { seen, atMillis }
     const { first } = this

@@ -9,6 +9,7 @@ import * as Result from "effect/Result"
 import type { NodeStatus } from "../../domain/api/AdminApi.ts"
 import * as FailureMeaning from "../../domain/api/FailureMeaning.ts"
 import type { NodeName } from "../../domain/Ids.ts"
+import * as Lag from "../../domain/members/Lag.ts"
 import { ScrubHeldUp, ScrubNotDone } from "../../domain/scrub/Errors.ts"
 import * as RunningClock from "../runtime/RunningClock.ts"
 import type { Report } from "./Procedure.ts"
@@ -27,6 +28,8 @@ export type Waiting = {
   readonly waitsFor: "quorum" | "answer" | "catchUp" | "readers" | "otherScrub"
   /** The members that the scrub waits for. The list is empty for `quorum`. */
   readonly nodeNames: ReadonlyArray<NodeName>
+  /** Those of these members whose lag grows, if any. The wait ends only if the writers slow down. */
+  readonly fallingBehind?: ReadonlyArray<NodeName>
 }
 
 /** A wait has ended, and the member is copying its state. */
@@ -40,7 +43,7 @@ export type Resumed = {
 export type Event = Waiting | Resumed
 
 /** Describes a wait to the operator. */
-export function textOf({ nodeNames, waitsFor }: Waiting): string {
+export function textOf({ fallingBehind, nodeNames, waitsFor }: Waiting): string {
   const names = nodeNames.join(", ")
   const texts: Record<Waiting["waitsFor"], string> = {
     quorum: "a leader, which needs a majority of the voters",
@@ -49,7 +52,10 @@ export function textOf({ nodeNames, waitsFor }: Waiting): string {
     readers: `the removal of the old state file of ${names}, which a backup, an audit or a snapshot transfer can delay`,
     otherScrub: `another scrub, which is running on ${names}`
   }
-  return `waiting for ${texts[waitsFor]}`
+  const text = `waiting for ${texts[waitsFor]}`
+  return fallingBehind === undefined
+    ? text
+    : `${text}, but ${fallingBehind.map(Lag.growthOf).join(", and ")}: ${Lag.growthRemedy}`
 }
 
 /** How long to wait for a member that shows no progress, or does not answer: it may be restarting. */
@@ -93,8 +99,9 @@ export const run = Effect.fnUntraced(function* <A, E extends { readonly _tag: st
     if (wait === undefined || (wait.waitsFor === "answer" && !awaitsAnswer)) {
       return yield* Effect.fail(result.failure)
     }
-    yield* reportChange(wait)
-    const progress = yield* progressOf(client, wait)
+    const statuses = wait.waitsFor === "answer" ? [] : yield* statusesOf(client)
+    yield* reportChange(withGrowth(wait, statuses))
+    const progress = progressOf(wait, statuses)
     if (progress !== last.progress) last = { progress, atMillis: now() }
     if (now() - last.atMillis >= stallMillisMax || now() - startMillis >= waitMillisMax) {
       return yield* Effect.fail(result.failure)
@@ -133,36 +140,37 @@ function waitOf(failure: unknown): Waiting | undefined {
     : waiting("catchUp", ...namesOf("lagging"))
 }
 
-/** Returns the statuses of those of the named members that answer. */
-const statusesOf = (
-  client: Client,
-  nodeNames: ReadonlyArray<NodeName>
-): Effect.Effect<ReadonlyArray<NodeStatus>> =>
+/** Returns the statuses of the members that answer. */
+const statusesOf = (client: Client): Effect.Effect<ReadonlyArray<NodeStatus>> =>
   Effect.match(Effect.all([client.status, client.statusSurvey]), {
     onFailure: () => [],
-    onSuccess: ([own, others]) =>
-      [own, ...others].filter(({ nodeName }) => nodeNames.includes(nodeName))
+    onSuccess: ([own, others]) => [own, ...others]
   })
 
+function withGrowth(wait: Waiting, statuses: ReadonlyArray<NodeStatus>): Waiting {
+  const fallingBehind = wait.nodeNames.filter((nodeName) => Lag.isGrowing(statuses, nodeName))
+  return fallingBehind.length === 0 ? wait : { ...wait, fallingBehind }
+}
+
 /** Returns a text that changes whenever the awaited members make progress. */
-const progressOf = (client: Client, wait: Waiting): Effect.Effect<string> =>
-  wait.waitsFor === "answer"
-    ? Effect.succeed(textOf(wait))
-    : Effect.map(statusesOf(client, wait.nodeNames), (statuses) => {
-        const counts = statuses.map((status) => {
-          if (wait.waitsFor === "catchUp") return [status.lastIndex, status.snapshotReceivedBytes]
-          return status.scrubWaitsFor === "catchUp" ? status.appliedIndex : status.scrub?.seenCount
-        })
-        return `${textOf(wait)}: ${counts.join()}`
-      })
+function progressOf(wait: Waiting, statuses: ReadonlyArray<NodeStatus>): string {
+  const counts = statuses
+    .filter(({ nodeName }) => wait.nodeNames.includes(nodeName))
+    .map((status) => {
+      if (wait.waitsFor === "catchUp") return [status.lastIndex, status.snapshotReceivedBytes]
+      return status.scrubWaitsFor === "catchUp" ? status.appliedIndex : status.scrub?.seenCount
+    })
+  return `${textOf(wait)}: ${counts.join()}`
+}
 
 /** Reports the waits that a member's status shows while the member scrubs. */
 const watch = (client: Client, nodeName: NodeName, report: Report<Event>): Effect.Effect<never> =>
-  statusesOf(client, [nodeName]).pipe(
-    Effect.flatMap(([status]) => {
+  statusesOf(client).pipe(
+    Effect.flatMap((statuses) => {
+      const status = statuses.find((each) => each.nodeName === nodeName)
       const waitsFor = status?.scrubWaitsFor
       if (waitsFor === "catchUp" && status?.leader === undefined) return report(waiting("quorum"))
-      if (waitsFor !== undefined) return report(waiting(waitsFor, nodeName))
+      if (waitsFor !== undefined) return report(withGrowth(waiting(waitsFor, nodeName), statuses))
       return status?.scrub === undefined ? Effect.void : report({ _tag: "ScrubResumed", nodeName })
     }),
     Effect.delay(lookMillis),

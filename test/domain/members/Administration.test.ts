@@ -48,6 +48,7 @@ const facts = (
   matchOf: (id) => known.matches?.[id] as LogIndex | undefined,
   isReachable: (id) => known.reachable?.includes(id) ?? true,
   isEncrypted: known.isEncrypted ?? false,
+  isFallingBehind: () => false,
   lagMax: 100
 })
 
@@ -186,6 +187,10 @@ describe("the promotion that completes the addition of a member", () => {
   it("promotes a learner that has caught up, and refuses a lagging or removed learner", () => {
     const lagging = facts(members, { matches: { 3: 899 } })
     expect(refusal(Administration.promoteAdded(lagging, added))).toMatch(/^LearnerLagging: n3/)
+    const outrun = { ...lagging, isFallingBehind: () => true }
+    expect(refusal(Administration.promoteAdded(outrun, added))).toMatch(
+      /the lag of n3 grows.*slow down the writers/
+    )
     const removed = facts(voters(1, 2))
     expect(refusal(Administration.promoteAdded(removed, added))).toMatch(/^MemberUnknown: .*n3/)
     const caughtUp = facts(members, { matches: { 3: 900 } })

@@ -100,6 +100,16 @@ it("the progress of an audit or scrub is the sum over all members, and is unknow
   expect(passOf(statuses, "scrub")).toBeUndefined()
 })
 
+it("a node whose lag grows gets no estimate, but the advice to slow down the writers", () => {
+  const statuses = [
+    status("n1", { fallingBehind: ["n4" as NodeName] }),
+    status("n4", { lastIndex: 40 })
+  ]
+  expect(new Waiting("n4 receives the log", 0).lineAt(1, logOf(statuses, "n4" as NodeName))).toBe(
+    "n4 receives the log: its lag grows, so slow down the writers"
+  )
+})
+
 it("a node's progress in catching up is unknown until it has part of the log", () => {
   const n1 = status("n1", { lastIndex: 90, commitIndex: 80 })
   const of = (...others: ReadonlyArray<NodeStatus>) => logOf([n1, ...others], "n4" as NodeName)

@@ -8,6 +8,7 @@ import type { LogIndex, NodeName } from "../../../src/domain/Ids.ts"
 import { ScrubHeldUp, ScrubNotDone } from "../../../src/domain/scrub/Errors.ts"
 import type { Client } from "../../../src/layers/procedures/ProcedureClient.ts"
 import * as RollingScrub from "../../../src/layers/procedures/RollingScrub.ts"
+import * as ScrubWait from "../../../src/layers/procedures/ScrubWait.ts"
 
 const [n1, n2] = ["n1", "n2"] as [NodeName, NodeName]
 const cutoverIndex = 5 as LogIndex
@@ -42,6 +43,7 @@ const scrubWith = Effect.fnUntraced(function* (script: Script) {
   const scrub = RollingScrub.run(client, script.options ?? { again: false }, (event) =>
     Effect.sync(() => {
       if (event._tag === "ScrubWaiting") waits.push([event.waitsFor, ...event.nodeNames].join(" "))
+      if (event._tag === "ScrubWaiting" && event.fallingBehind) waits.push(ScrubWait.textOf(event))
       if (event._tag === "ScrubResumed") waits.push("resumed")
     })
   )
@@ -64,6 +66,21 @@ describe("a rolling scrub, which rewrites the files of one member after another"
         })
         expect(yield* scrubWith({ plan })).toMatchObject({
           result: { failure: { _tag: "ScrubHeldUp" } }
+        })
+      })
+  )
+
+  it.effect(
+    "says that the writers must slow down, for as long as the lag of an awaited member grows",
+    () =>
+      Effect.gen(function* () {
+        const plan = (seconds: number) => (seconds < 30 ? heldUp("lagging") : planOf(2))
+        const status = (seconds: number) =>
+          seconds >= 10 && seconds < 20 ? { fallingBehind: [n2] } : {}
+        const advice = expect.stringMatching(/the lag of n2 grows.*slow down the writers/)
+        expect(yield* scrubWith({ plan, status })).toMatchObject({
+          result: { _tag: "Success" },
+          waits: ["catchUp n2", "catchUp n2", advice, "catchUp n2"]
         })
       })
   )
