@@ -1,6 +1,6 @@
 /**
  * The network of a simulated cluster: cut links, and loss, delay and duplication ("weather") on the others.
- * All randomness comes from the seed. Messages still pass through a `MemoryNetwork`.
+ * A link can also have a rate. All randomness comes from the seed. Messages still pass through a `MemoryNetwork`.
  */
 import * as Effect from "effect/Effect"
 import type { MemberId, Pin } from "../../src/domain/Ids.ts"
@@ -13,6 +13,7 @@ import type {
 } from "../../src/layers/peer/MemoryNetwork.ts"
 import * as Claims from "./Claims.ts"
 import type { Struck } from "./Findings.ts"
+import { type LinkLimits, MeteredLink } from "./links/MeteredLink.ts"
 import type { Sim } from "./Sim.ts"
 import type { SimulatedNode } from "./SimulatedNode.ts"
 
@@ -41,6 +42,8 @@ export class SimulatedNetwork {
   private breaking = { pieces: Number.POSITIVE_INFINITY, struck: (): void => {} }
   /** Active cuts per link, keyed by "from to". A cut that ends after `heal` updates a discarded map. */
   private cuts = new Map<string, number>()
+  /** The links that have a rate, keyed by "from to". */
+  private readonly metered = new Map<string, MeteredLink>()
   /** Keyed by "receiver sender": the number of accepted messages, and the sender's newest life among them. */
   private readonly accepted = new Map<string, { readonly count: number; readonly life: number }>()
   /** Returns the node that receives messages instead of a member that is off. */
@@ -64,8 +67,13 @@ export class SimulatedNetwork {
       // A node without power sends nothing.
       if (from === undefined || from.isOff) return []
       const { life } = from
-      for (const millis of this.delays(message)) {
-        ends.sim.after(millis, () => from.hasLost(life) || this.arrive(message, life))
+      const link = this.metered.get(`${message.from} ${message.to}`)
+      // The sender's queue holds nothing while there is no connection.
+      if (link !== undefined && !this.isCut(message.from, message.to)) link.send(message, life)
+      else {
+        for (const millis of this.delays(message)) {
+          ends.sim.after(millis, () => from.hasLost(life) || this.arrive(message, life))
+        }
       }
       return []
     }
@@ -105,6 +113,22 @@ export class SimulatedNetwork {
     return () => {
       for (const join of joins) join()
     }
+  }
+
+  /**
+   * Gives the link from `from` to `to` a rate for the rest of the run. Like a TCP connection, the link then
+   * keeps its messages in order, whatever the weather.
+   */
+  narrow(from: number, to: number, limits: LinkLimits): MeteredLink {
+    const arrived: Array<readonly [Message, number]> = []
+    const link = new MeteredLink(this.ends.sim, limits, (message, life) => {
+      if (this.member(from)?.life !== life) return
+      arrived.push([message, life])
+      // Tasks run in a random order, so each takes the oldest message.
+      this.member(to)?.processor.scheduleTask(() => this.receive(...arrived.shift()!))
+    })
+    this.metered.set(`${from} ${to}`, link)
+    return link
   }
 
   /** Ends all loss, delays and cuts, then isolates the given nodes. */
@@ -178,15 +202,17 @@ export class SimulatedNetwork {
   }
 
   private arrive(message: Message, life: number): void {
+    this.member(message.to)?.processor.scheduleTask(() => this.receive(message, life))
+  }
+
+  private receive(message: Message, life: number): void {
     const { network } = this
     const { sim } = this.ends
     const { from, to } = message
-    this.member(to)?.processor.scheduleTask(() => {
-      const isAccepted = network.deliver(message)
-      if (isAccepted) this.accept({ from, to }, life)
-      if (isAccepted || sim.numbers.below(2) === 0) return
-      network.stationOf({ from: to, to: from })?.receiver.unreachable(to)
-    })
+    const isAccepted = network.deliver(message)
+    if (isAccepted) this.accept({ from, to }, life)
+    if (isAccepted || sim.numbers.below(2) === 0) return
+    network.stationOf({ from: to, to: from })?.receiver.unreachable(to)
   }
 
   private accept({ from, to }: Pick<Message, "from" | "to">, life: number): void {
