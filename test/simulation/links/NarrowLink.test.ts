@@ -9,8 +9,8 @@ import { type Round, simulate } from "./NarrowLink.ts"
 
 const round: Round = {
   bytesPerMilli: 2 * linkBytesPerMilliMin,
-  delayMillis: 150,
-  backlogBytes: mebibyte / 2,
+  delayMillis: 200,
+  backlogBytes: mebibyte,
   valueBytes: 8_000,
   writeShare: 0.3,
   readPauseMillis: 5,

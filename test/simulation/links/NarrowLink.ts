@@ -97,10 +97,9 @@ const run = Effect.fnUntraced(function* (world: World, round: Round) {
 
   const join = round.absence === "cut" ? network.isolate(to) : () => world.start(follower)
   if (round.absence === "crash") yield* world.crash([follower], 1)
-  for (let bytes = 0; bytes < backlogBytes; bytes += valueBytes) yield* put
   // A real transport reports every connection that it loses.
   cluster.network.stationAt({ from: to, to: from })!.receiver.unreachable(to)
-  yield* Effect.sleep(settings.tickMillis)
+  for (let bytes = 0; bytes < backlogBytes; bytes += valueBytes) yield* put
   const lacksFrom = Position.after(progress()!.match)
   const link = network.narrow(from, to, {
     ...round,
