@@ -1,6 +1,7 @@
 /**
  * The network of a simulated cluster: cut links, and loss, delay and duplication ("weather") on the others.
- * A link can also have a rate. All randomness comes from the seed. Messages still pass through a `MemoryNetwork`.
+ * A link can also have a rate. All randomness comes from the seed. Messages still pass through a
+ * `MemoryNetwork`.
  */
 import * as Effect from "effect/Effect"
 import type { MemberId, Pin } from "../../src/domain/Ids.ts"

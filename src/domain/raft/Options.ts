@@ -33,8 +33,8 @@ export interface Options {
   /** The maximum number of appends in flight to one follower. */
   readonly inflightMessagesMax: number
   /**
-   * The maximum size of the entries in flight to one follower, as measured by `Entry.bytesOf`. The last append
-   * may take the total over the limit.
+   * The maximum size of the entries in flight to one follower, as measured by `Entry.bytesOf`. The last
+   * append may take the total over the limit.
    */
   readonly inflightBytesMax: number
   /**

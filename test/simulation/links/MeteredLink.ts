@@ -1,4 +1,4 @@
-/** One direction of a simulated link with a rate. The shipped send queue holds what the link cannot take yet. */
+/** One direction of a simulated link with a rate, behind the shipped send queue. */
 import * as PeerMessages from "../../../src/domain/peer/PeerMessages.ts"
 import { SendQueue, type SendQueueLimits } from "../../../src/domain/peer/SendQueue.ts"
 import type { Message } from "../../../src/domain/raft/Message.ts"

@@ -37,7 +37,7 @@ export interface Round {
   readonly delayMillis: number
   readonly backlogBytes: number
   readonly valueBytes: number
-  /** The share of the link that the writer uses. Above 1, the writer stops once the leader reports the lag. */
+  /** The share of the link that the writer uses. Above 1, it stops once the leader reports the lag. */
   readonly writeShare: number
   /** The pause between two reads, each of which causes a heartbeat. */
   readonly readPauseMillis: number
