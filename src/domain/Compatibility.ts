@@ -17,7 +17,7 @@ export const tooOld = `it runs a release before ${oldestVersion}`
 /**
  * The fields that a node adds to its RPC response to a frame. Raise `protocol` when a later client must know
  * of a change. Protocol 1 implies these offers and `hasDirectPath`, which only clients before 2.0.0 need. It
- * also accepts a direct message of writes `withExpiry`.
+ * also accepts a direct message of writes `withExpiry`, and one that arrives slowly.
  */
 export const announcement = {
   protocol: 1,

@@ -29,6 +29,16 @@ export function frameBytesOf(bytes: Uint8Array, from: number): number | undefine
   return until - from === headerBytesMax ? Number.POSITIVE_INFINITY : undefined
 }
 
+/**
+ * An empty frame announces a direct message, so it counts as a part of the next frame. A node inserts pings
+ * between frames, and must not separate the two.
+ */
+function messageBytesOf(bytes: Uint8Array, from: number): number | undefined {
+  if (bytes[from] !== 0) return frameBytesOf(bytes, from)
+  const next = frameBytesOf(bytes, from + 1)
+  return next === undefined ? undefined : 1 + next
+}
+
 /** A mutable buffer for the incomplete frame of one connection. */
 export class FrameCollector {
   /** The bytes of the next frame that have arrived so far. */
@@ -49,7 +59,7 @@ export class FrameCollector {
     this.pieces.push(chunk)
     this.collectedBytes += chunk.length
     // The frame's size is unknown until its header is complete. A header is short, so `join` copies little.
-    if (this.neededBytes === undefined) this.neededBytes = frameBytesOf(this.join(), 0)
+    if (this.neededBytes === undefined) this.neededBytes = messageBytesOf(this.join(), 0)
     if (this.neededBytes === undefined || this.collectedBytes < this.neededBytes) return none
     return this.split(this.takeRest())
   }
@@ -65,10 +75,10 @@ export class FrameCollector {
 
   private split(bytes: Uint8Array): Uint8Array {
     let end = 0
-    let next = frameBytesOf(bytes, 0)
+    let next = messageBytesOf(bytes, 0)
     while (next !== undefined && end + next <= bytes.length) {
       end += next
-      next = frameBytesOf(bytes, end)
+      next = messageBytesOf(bytes, end)
     }
     if (end === bytes.length) return bytes
     // Copy the incomplete frame. A view would keep the chunk's whole buffer in memory.

@@ -34,6 +34,8 @@ interface Frame {
 /** The writer of one connection. Mutable. */
 export class SocketWriter implements Socket.Writer {
   readonly socket: NetSocket
+  /** The bytes of all frames so far, including those that still wait. */
+  bytesQueued = 0
   private readonly nowMillis: () => number
   private waiting: Array<Frame> = []
 
@@ -70,6 +72,7 @@ export class SocketWriter implements Socket.Writer {
       }
       if (!socket.writable) return closed
       const bytes = typeof chunk === "string" ? Buffer.from(chunk) : chunk
+      this.bytesQueued += bytes.length
       const { isFree } = this
       if (isFree && bytes.length <= pieceBytes && socket.write(bytes)) return Effect.void
       const sentBytes = isFree && bytes.length <= pieceBytes ? bytes.length : 0
@@ -84,6 +87,7 @@ export class SocketWriter implements Socket.Writer {
    */
   post(bytes: Uint8Array): void {
     if (!this.socket.writable) return
+    this.bytesQueued += bytes.length
     this.waiting.push({ bytes, sentBytes: 0, since: this.nowMillis(), resume: () => {} })
     this.flush()
   }

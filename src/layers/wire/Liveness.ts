@@ -15,6 +15,8 @@ import * as RunningClock from "../runtime/RunningClock.ts"
 
 /** How long the node counts as responsive after bytes have arrived from it. */
 const freshMillis = 1_000
+/** How often a caller that waits for a probe checks whether other bytes have arrived. */
+const checkMillis = 100
 
 /** The mutable state that tracks whether the node on one connection is responsive. */
 export class RpcPulse {
@@ -66,14 +68,17 @@ export class RpcPulse {
   /**
    * Succeeds at once if the node has responded recently, and otherwise runs `probe`. Probes run one at a
    * time, so one successful probe is enough for all waiting callers. A probe that returns false counts only
-   * for its own caller.
+   * for its own caller. A probe can wait behind a long transfer, so any other bytes end the wait too.
    */
   awaited<E>(probe: Effect.Effect<boolean, E>): Effect.Effect<void, E> {
     const recordAnswer = (isConclusive: boolean): void => {
       this.hasAnswered ||= isConclusive
     }
+    const otherBytes: Effect.Effect<void> = Effect.flatMap(Effect.sleep(checkMillis), () =>
+      this.isFresh ? Effect.void : otherBytes
+    )
     return Effect.suspend(() =>
-      this.isFresh ? Effect.void : Effect.map(probe, recordAnswer)
+      this.isFresh ? Effect.void : Effect.raceFirst(Effect.map(probe, recordAnswer), otherBytes)
     ).pipe(this.oneAtATime.withPermits(1))
   }
 }

@@ -15,3 +15,14 @@ it.effect("a member's watch gets the changes that the other member sends through
     expect(yield* Connection.marked(addressee, watch)).toEqual([sets])
   })
 )
+
+it.effect("frames use RPC with a node of release 1.13.0, which rejects a slow direct message", () =>
+  Effect.gen(function* () {
+    const response = { answers: [], keepsOrder: true, hasDirectPath: true }
+    const answer = () => Effect.succeed(response)
+    const plain = { KvGetAll: answer, KvWriteAll: answer } as never
+    const direct = new DirectClient(() => expect.unreachable("a direct message was sent"))
+    yield* direct.probe(plain)
+    expect(yield* direct.over(plain).KvWriteAll({ writes: [] })).toBe(response)
+  })
+)

@@ -22,3 +22,18 @@ it.effect("all calls give up a silent node when the first unanswered call does",
     expect(yield* Fiber.joinAll(calls)).toEqual([6_600, 6_600, 6_600, 6_600])
   })
 )
+
+it.effect("a call stops waiting for a probe behind a transfer once other bytes arrive", () =>
+  Effect.gen(function* () {
+    const pulse = new RpcPulse(yield* Clock.Clock)
+    const reader = Effect.succeed({ pull: Effect.succeed([Buffer.of(1)]) })
+    const { pull } = yield* pulse.heardOn(Socket.make({ reader } as never)).reader
+    yield* pulse.awaited(Effect.succeed(true))
+    const call = yield* start(pulse.awaited(Effect.never))
+    yield* TestClock.adjust(2_000)
+    expect(call.pollUnsafe()).toBeUndefined()
+    yield* pull
+    yield* TestClock.adjust(500)
+    expect(call.pollUnsafe()).toMatchObject({ _tag: "Success" })
+  })
+)
