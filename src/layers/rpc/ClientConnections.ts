@@ -17,6 +17,7 @@ import { Telemetry } from "../../services/telemetry/Telemetry.ts"
 import * as Periodic from "../runtime/Periodic.ts"
 import * as RunningClock from "../runtime/RunningClock.ts"
 import * as IdleTimeout from "../socket/IdleTimeout.ts"
+import { LinkPace } from "../socket/LinkPace.ts"
 import { SocketWriter } from "../socket/Writer.ts"
 import { ClientQuotas } from "./ClientQuotas.ts"
 import { ConnectionQuotas } from "./ConnectionQuotas.ts"
@@ -40,11 +41,14 @@ class ClientConnection {
   private activeAt: number
   /** When the socket last finished sending a piece of a response. */
   drainedAt = Number.NEGATIVE_INFINITY
+  /** The pace at which the client reads its responses. */
+  readonly pace: LinkPace
 
-  constructor(socket: NetSocket, nowMillis: () => number) {
+  constructor(socket: NetSocket, nowMillis: () => number, stallMillis: number) {
     this.socket = socket
     this.nowMillis = nowMillis
     this.activeAt = nowMillis()
+    this.pace = new LinkPace(stallMillis, this.activeAt)
   }
 
   /**
@@ -52,10 +56,15 @@ class ClientConnection {
    * socket or a TLS socket.
    */
   readonly writes = (to: NetSocket): SocketWriter => {
-    this.writer = new SocketWriter(to, this.nowMillis)
+    let bytesDrained = 0
+    // This listener precedes the writer's, which fills the buffer again.
     to.on("drain", () => {
       this.drainedAt = this.nowMillis()
+      this.pace.restart(this.waitsSince ?? this.drainedAt)
+      this.pace.add(to.bytesWritten - bytesDrained, this.drainedAt)
+      bytesDrained = to.bytesWritten
     })
+    this.writer = new SocketWriter(to, this.nowMillis)
     return this.writer
   }
 
@@ -144,10 +153,12 @@ const make = Effect.gen(function* () {
     const isMemoryShort = budgets.reads.isExhausted || budgets.writes.isExhausted
     for (const connection of open) {
       const { socket } = connection
-      // A slow client with access may keep reading, unless others need the memory of its responses.
+      // A client with access may read at any rate. If others need the memory, it must keep the pace.
       const isStalled =
         connection.waitedMillis(now) >= clientStallMillis &&
-        (now - connection.drainedAt >= clientStallMillis || isMemoryShort || isStranger(socket))
+        (now - connection.drainedAt >= clientStallMillis ||
+          (isMemoryShort && connection.pace.isLate(now)) ||
+          isStranger(socket))
       if (isStalled) hangUp(socket, "stalled")
       else if (connection.silentMillis(now) >= clientSilenceMillis) hangUp(socket, "silent")
     }
@@ -181,7 +192,7 @@ const make = Effect.gen(function* () {
         else if (counts[door] >= clientConnectionsMax) {
           return Effect.sync(() => refuse(socket, clientConnectionsMax))
         } else counts[door] += 1
-        const connection = new ClientConnection(socket, nowMillis)
+        const connection = new ClientConnection(socket, nowMillis, clientStallMillis)
         open.add(connection)
         const release = Effect.sync(() => {
           open.delete(connection)

@@ -25,14 +25,15 @@ export const layer = SnapshotApi.toLayer(
 
     /**
      * Reserves room before each piece is built. Interrupts the request if its client has read nothing for
-     * `clientStallMillis`.
+     * `clientStallMillis`, or for the time that the largest piece takes on the slowest link.
      */
     const pace = (pieces: Stream.Stream<Uint8Array>) =>
       Effect.withFiber((request) =>
         Effect.gen(function* () {
           let lastReadAt = nowMillis()
+          let stallMillis = clientStallMillis
           const checkStall = Effect.sync(() => {
-            if (nowMillis() - lastReadAt >= clientStallMillis) request.interruptUnsafe()
+            if (nowMillis() - lastReadAt >= stallMillis) request.interruptUnsafe()
           })
           yield* Periodic.every("backup stall", clientStallMillis / 4, checkStall)
           const { streamed: room } = yield* ResponseBudget
@@ -44,7 +45,9 @@ export const layer = SnapshotApi.toLayer(
                 room.settle(0)
                 yield* room.take(Limits.answerBytesMax)
                 const next = yield* pull
-                room.settle(next.reduce((bytes, piece) => bytes + piece.length, 0))
+                const bytes = next.reduce((sum, piece) => sum + piece.length, 0)
+                room.settle(bytes)
+                stallMillis = Math.max(stallMillis, bytes / Limits.linkBytesPerMilliMin)
                 lastReadAt = nowMillis()
                 return next
               })

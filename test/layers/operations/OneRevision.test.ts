@@ -112,6 +112,26 @@ it.effect.each([
     })
 )
 
+it.effect(
+  "a paged range read stays at one revision while a full page crosses a link of 1 Mbit/s",
+  () =>
+    Effect.gen(function* () {
+      const { at, leader, name, write } = yield* setUp
+      for (const key of "01234") yield* inTime(at(leader, put(key, "x".repeat(1_040_000))))
+      const read = (options: Partial<RangeOptions>) =>
+        inTime(
+          at(
+            name,
+            KvStore.use((store) => store.range({ ...all, limit: 10, viewId: "v", ...options }))
+          )
+        )
+      const { continuation, revision } = yield* read({})
+      yield* inTime(Effect.sleep(36_000))
+      yield* write
+      expect((yield* read({ continuation })).revision).toBe(revision)
+    })
+)
+
 it.effect.each(["a stall", "a scrub", "low space"] as const)(
   "a paged range read no longer stays at its first revision if this happens between two of its pages: %s",
   (cause) =>

@@ -10,6 +10,7 @@ import * as Queue from "effect/Queue"
 import * as RpcSerialization from "effect/rpc/RpcSerialization"
 import * as TestClock from "effect/testing/TestClock"
 import type { Caller } from "../../../src/domain/access/AccessPolicy.ts"
+import * as DirectMessage from "../../../src/domain/api/DirectMessage.ts"
 import { kibibyte, mebibyte } from "../../../src/domain/Limits.ts"
 import { ConnectionBudget } from "../../../src/domain/shares/ByteBudget.ts"
 import * as NodeConfigLive from "../../../src/layers/node/NodeConfigLive.ts"
@@ -18,7 +19,9 @@ import * as ClientQuotas from "../../../src/layers/rpc/ClientQuotas.ts"
 import * as RequestReader from "../../../src/layers/rpc/RequestReader.ts"
 import * as ResponseBudget from "../../../src/layers/rpc/ResponseBudget.ts"
 import * as TelemetryLive from "../../../src/layers/telemetry/TelemetryLive.ts"
+import * as DirectReader from "../../../src/layers/wire/DirectReader.ts"
 import { AccessAdmin } from "../../../src/services/administration/AccessAdmin.ts"
+import { putOf } from "../../support/DirectFrames.ts"
 import { start } from "../../support/Fibers.ts"
 import { identityOf } from "../../support/NodeIdentities.ts"
 import { openingOf } from "../../support/PeerIdentities.ts"
@@ -80,15 +83,61 @@ describe("a request that reaches a node in ten chunks", () => {
   )
 })
 
-describe("a response of 4 MiB that takes 80 s over a slow link", () => {
+describe("a direct message of 4 MiB", () => {
+  const write = putOf("k", new Uint8Array(mebibyte - kibibyte))
+  const message = DirectMessage.encode({
+    _tag: "Writes",
+    id: 1,
+    writes: Array(4).fill(write),
+    withExpiry: true
+  })
+
+  it.effect.each([
+    { outcome: "arrives", bytesPerSecond: 110_000, otherCount: 0 },
+    { outcome: "arrives", bytesPerSecond: 110_000, otherCount: 16 },
+    { outcome: "is cut off", bytesPerSecond: 20_000, otherCount: 16 }
+  ])(
+    "$outcome at $bytesPerSecond bytes a second, while $otherCount other requests need the memory",
+    ({ bytesPerSecond, otherCount, outcome }) =>
+      Effect.gen(function* () {
+        const read = yield* RequestReader.make
+        const open = Effect.fnUntraced(function* (destroy: () => void) {
+          const link = yield* Queue.unbounded<Uint8Array | string>()
+          const reader = Effect.succeed({ pull: Queue.takeAll(link), upgrade: () => Effect.void })
+          const { pull } = yield* read(
+            { reader },
+            { caller: operator, socket: { destroy } as never }
+          )
+          return { link, pull }
+        })
+        const events: Array<string> = []
+        const { link, pull } = yield* open(() => events.push("is cut off"))
+        yield* start(Effect.forever(DirectReader.pullOf(pull, () => events.push("arrives") > 0)))
+        for (let at = 0; at < message.length && events.length === 0; at += bytesPerSecond) {
+          yield* Queue.offer(link, message.slice(at, at + bytesPerSecond))
+          yield* TestClock.adjust(1_000)
+          for (let count = 0; at === 0 && count < otherCount; count++) {
+            const other = yield* open(() => {})
+            yield* Queue.offer(other.link, Buffer.of(0xff, 0xff, 0xff, 0x03))
+            yield* start(other.pull)
+          }
+        }
+        expect(events[0]).toBe(outcome)
+      }).pipe(Effect.provide(services))
+  )
+})
+
+describe("a response of 4 MiB that takes 40 s or 80 s over a slow link", () => {
   it.effect.each([
     { outcome: "arrives", when: "its client keeps reading" },
     { outcome: "arrives", when: "another connection is at its own limit", busyConnections: 1 },
+    { outcome: "arrives", when: "it keeps 1 Mbit/s", busyConnections: 9, pieceMillis: 2_500 },
     { outcome: "is cut off", when: "others wait for the node's memory", busyConnections: 9 },
     { outcome: "is cut off", when: "its client stops reading", piecesRead: 8 },
     { outcome: "is cut off", when: "its client has no access", caller: stranger }
-  ])("$outcome if $when", ({ busyConnections = 0, caller = operator, outcome, piecesRead = 16 }) =>
+  ])("$outcome if $when", ({ busyConnections = 0, caller = operator, outcome, ...pace }) =>
     Effect.gen(function* () {
+      const { pieceMillis = 5_000, piecesRead = 16 } = pace
       const context = yield* Layer.build(services)
       const { accept, identified } = Context.get(context, ClientConnections.ClientConnections)
       const { reads } = Context.get(context, ResponseBudget.NodeBudgets)
@@ -99,14 +148,17 @@ describe("a response of 4 MiB that takes 80 s over a slow link", () => {
       const link = new Writable({ write: (_piece, _encoding, read) => void unread.push(read) })
       const socket = Object.assign(link, {
         bytesRead: 0,
+        bytesWritten: 0,
         destroySoon: link.destroy
-      }) as never as NetSocket
+      }) as never as NetSocket & { bytesWritten: number }
       const response = yield* accept(socket, "client", (writes) =>
         identified(socket, caller, writes(socket).write(new Uint8Array(4 * mebibyte)))
       ).pipe(Effect.match({ onSuccess: () => "arrives", onFailure: () => "is cut off" }), start)
       for (let piece = 0; piece < 16; piece++) {
-        yield* TestClock.adjust(5_000)
-        if (piece < piecesRead) unread.shift()?.()
+        yield* TestClock.adjust(pieceMillis)
+        if (piece >= piecesRead) continue
+        socket.bytesWritten += 256 * kibibyte
+        unread.shift()?.()
       }
       expect(yield* Fiber.join(response)).toBe(outcome)
     })
