@@ -11,6 +11,7 @@ import * as ByteSize from "effect/ByteSize"
 import * as Context from "effect/Context"
 import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
+import * as FiberSet from "effect/FiberSet"
 import * as HttpIncomingMessage from "effect/http/HttpIncomingMessage"
 import * as HttpRouter from "effect/http/HttpRouter"
 import * as HttpServer from "effect/http/HttpServer"
@@ -22,8 +23,10 @@ import * as Option from "effect/Option"
 import { ListenFailure } from "../../domain/api/Errors.ts"
 import * as Endpoint from "../../domain/Endpoint.ts"
 import { invariant } from "../../domain/Invariant.ts"
+import * as RunningClock from "../runtime/RunningClock.ts"
 import * as HttpConnections from "../socket/HttpConnections.ts"
 import * as HttpHost from "../socket/HttpHost.ts"
+import { LinkPace } from "../socket/LinkPace.ts"
 
 export const connectionsMax = 1_536
 /**
@@ -87,21 +90,49 @@ const responsesByCode: Readonly<Record<string, string>> = {
   })
 }
 
-/** Gives a body to the refusals of the HTTP parser. */
-function explainUnreadable(server: Server): void {
+/** How far a body that has outlasted Node's time-out may fall behind the slowest link. */
+const bodyGraceMillis = 5_000
+
+/** Waits while the body keeps the pace of the slowest link. Returns false if the body then is incomplete. */
+const awaitBody = Effect.fnUntraced(function* (response: ServerResponse) {
+  const { req: request } = response
+  const now = yield* RunningClock.now
+  const pace = new LinkPace(bodyGraceMillis, now())
+  // Node discards the body of an answered request, so only an unanswered request has a size limit.
+  while (!request.complete && !response.writableEnded && !pace.isLate(now())) {
+    const { bytesRead } = request.socket
+    yield* Effect.sleep(bodyGraceMillis / 10)
+    pace.add(request.socket.bytesRead - bytesRead, now())
+  }
+  return request.complete
+})
+
+/** Gives a body to the refusals of the HTTP parser, and lets a slow body finish. */
+const explainUnreadable = Effect.fnUntraced(function* (server: Server) {
+  const runFork = yield* FiberSet.makeRuntime<never, void, never>()
   const latest = new WeakMap<Duplex, ServerResponse>()
   const note = ({ socket }: { readonly socket: Duplex }, response: ServerResponse) =>
     void latest.set(socket, response)
   server.on("request", note).on("checkContinue", note)
-  server.on("clientError", ({ code = "" }: NodeJS.ErrnoException, socket) => {
+  const refuse = (code: string, socket: Duplex): void => {
     // The client would mistake the refusal for the response to an earlier request, which may be applied.
     const response = latest.get(socket)
     const isBusy =
       response?.writableFinished === false && (response.req.complete || response.headersSent)
     if (socket.writable && !isBusy) socket.write(responsesByCode[code] ?? unreadable)
     socket.destroy()
+  }
+  server.on("clientError", ({ code = "" }: NodeJS.ErrnoException, socket) => {
+    const response = latest.get(socket)
+    if (code !== "ERR_HTTP_REQUEST_TIMEOUT" || response?.req.complete !== false)
+      return refuse(code, socket)
+    runFork(
+      Effect.map(awaitBody(response), (isComplete) => {
+        if (!isComplete) refuse(code, socket)
+      })
+    )
   })
-}
+})
 
 export interface Listener extends Pick<HttpConnections.Tracker, "connections"> {
   readonly server: Server
@@ -133,7 +164,7 @@ export const serve = Effect.fnUntraced(function* <E, R>(
   const limits = { countMax: connectionsMax, answersAtOnce: false }
   const { connections, noteRequest } = HttpConnections.limit(server, limits)
   server.on("checkContinue", noteRequest)
-  explainUnreadable(server)
+  yield* explainUnreadable(server)
   const beforeRouting = HttpRouter.middleware(
     (router) => hostCheck(hostNames)(callerTrace(middleware(router))),
     { global: true }

@@ -8,8 +8,8 @@
 import type { IncomingMessage, Server, ServerOptions, ServerResponse } from "node:http"
 import type { Socket } from "node:net"
 
-/** The time limit for a whole request. It is long enough for a proxy to send a body of 8 MiB. */
-const bodyMillisMax = 60_000
+/** The time limit for a whole request. `LoopbackServer` waits longer for a body that still arrives. */
+const bodyMillisMax = 55_000
 const headMillisMax = 10_000
 
 /** Returns server options that close a connection whose headers or whole request do not arrive in time. */
