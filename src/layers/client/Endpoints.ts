@@ -35,6 +35,7 @@ import * as LocalSocket from "../socket/LocalSocket.ts"
 import * as ClientTls from "../wire/ClientTls.ts"
 import * as Connection from "../wire/Connection.ts"
 import * as RetrySchedule from "./RetrySchedule.ts"
+import * as SpareConnection from "./SpareConnection.ts"
 
 export interface Options {
   /** The access file, or only its key and the cluster's fingerprint. */
@@ -57,7 +58,8 @@ export type Repeat = Exclude<Operations.Repeat, "untilKnown">
 export interface CallOptions {
   /**
    * If the node goes silent, the request is also sent to the next node that responds, and the first answer
-   * counts. Only for a small request that is safe to repeat.
+   * counts. The same holds for a `SpareConnection`, if the request waits behind the client's own traffic.
+   * Only for the renewal of a lease.
    */
   readonly isUrgent?: boolean
 }
@@ -185,6 +187,10 @@ const makeConnections = Effect.fnUntraced(function* (
     const connection = slots.get(place)?.connection
     return connection?.isOpen() === true ? connection : undefined
   }
+  const dial = (place: number) => {
+    const target = targetAt(place)
+    return openConnection(Target.format(target), wayTo(target, credentials), options)
+  }
   const openAt = Effect.fnUntraced(function* (place: number) {
     const open = openOf(place)
     if (open !== undefined) return open
@@ -194,9 +200,7 @@ const makeConnections = Effect.fnUntraced(function* (
     const scope = yield* Scope.fork(clientScope)
     const entry: ConnectionSlot = { scope, isIdle: Latch.makeUnsafe(true), connection: undefined }
     slots.set(place, entry)
-    const target = targetAt(place)
-    const way = wayTo(target, credentials)
-    entry.connection = yield* openConnection(Target.format(target), way, options).pipe(
+    entry.connection = yield* dial(place).pipe(
       Effect.map((connection) => (isBalanced ? counted(connection, entry.isIdle) : connection)),
       Scope.provide(entry.scope),
       Effect.onError((cause) => Scope.close(entry.scope, Exit.failCause(cause)))
@@ -259,6 +263,7 @@ const makeConnections = Effect.fnUntraced(function* (
 
   return {
     firstToAnswer,
+    withSpare: yield* SpareConnection.make(Effect.suspend(() => dial(current))),
     current: () => openOf(current),
     connected: Effect.suspend(() => {
       const connection = answering()
@@ -409,7 +414,8 @@ export const make = Effect.fnUntraced(function* (
     connected,
     current: currentConnection,
     firstToAnswer,
-    leave
+    leave,
+    withSpare
   } = yield* makeConnections(endpoints, options)
   yield* retryStart(firstToAnswer, startMillis, options)
   const hasOneNode = !hasSeveralNodes(endpoints, credentials)
@@ -424,7 +430,8 @@ export const make = Effect.fnUntraced(function* (
     { isUrgent = false }: CallOptions = {}
   ): Effect.Effect<A, Exclude<E, RpcClientError> | CallFailure, R> =>
     Effect.flatMap(connected, (connection) => {
-      const answer = Effect.mapError(connection.ask(call), withTrueCause)
+      const sent = Effect.mapError(connection.ask(call), withTrueCause)
+      const answer = isUrgent ? withSpare(connection, sent, (spare) => spare.ask(call)) : sent
       if (hasOneNode) return answer
       // If the node goes silent, stop waiting, so that the request can be retried on another node. The
       // exception is a write that is unsafe to repeat. Only this node's answer can reveal the outcome of that
@@ -457,6 +464,7 @@ export const make = Effect.fnUntraced(function* (
     ...addressesOf(endpoints, credentials),
     /** Sends one request. If there are several nodes, retries it as far as `repeat` allows. */
     ask,
+    isTransferring: (): boolean => currentConnection()?.traffic?.isTransferring() === true,
     /** Moves on if the current node is the one at `endpoint`, which has failed on another connection. */
     avoid: (endpoint: string): Effect.Effect<unknown> =>
       Effect.suspend(() => {
@@ -475,4 +483,7 @@ export const make = Effect.fnUntraced(function* (
 export type Endpoints = Effect.Success<ReturnType<typeof make>>
 
 /** Sends requests, also to a node in this process. */
-export type Sender = Omit<Endpoints, "avoid">
+export type Sender = Omit<Endpoints, "avoid" | "isTransferring"> & {
+  /** Whether new calls would wait behind a message that is still on the link. Absent without a link. */
+  readonly isTransferring?: () => boolean
+}

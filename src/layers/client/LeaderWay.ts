@@ -98,7 +98,7 @@ export const make = Effect.fnUntraced(function* (
   const check = Effect.gen(function* () {
     const { connection, hasFailed } = route
     if (connection !== undefined) {
-      if (!hasFailed && (yield* statusAt(connection.ask(askStatus)))?.role === "Leader") return true
+      if (!hasFailed && (yield* mayLead(connection))) return true
       yield* moveTo(home)
     }
     const status = yield* statusAt(way.ask("never", askStatus))
@@ -122,7 +122,9 @@ export const make = Effect.fnUntraced(function* (
       yield* Effect.sleep(Backoff.millis(unsettledCount, pauseMillis))
     }
   }).pipe(Effect.forkScoped)
-  return { ...way, ask }
+  const isTransferring = () =>
+    way.isTransferring() || route.connection?.traffic?.isTransferring() === true
+  return { ...way, ask, isTransferring }
 })
 
 /** Sends a call to the leader. If that node fails or goes silent, no route leads further calls there. */
@@ -163,6 +165,12 @@ const statusAt = <E>(
   request: Effect.Effect<NodeStatus, E>
 ): Effect.Effect<NodeStatus | undefined> =>
   Effect.catchCause(RunningClock.timeout(statusMillisMax)(request), () => Effect.undefined)
+
+/** A status can wait behind the client's own transfer. A move would then only split the link. */
+const mayLead = (connection: Connection.RpcConnection): Effect.Effect<boolean> =>
+  Effect.map(statusAt(connection.ask(askStatus)), (status) =>
+    status === undefined ? connection.traffic?.isTransferring() === true : status.role === "Leader"
+  )
 
 /** Returns a route if the node at `target` is the leader that `follower` reports. Otherwise disconnects. */
 const openIfLeader = Effect.fnUntraced(function* (

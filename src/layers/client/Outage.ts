@@ -2,7 +2,8 @@
  * Decides when a call that waits in the client is overdue, and must not be sent any more (SPEC §7).
  *
  * A call's age alone does not decide, because a long backlog on a healthy cluster must succeed. The call is
- * overdue only if the cluster has also served no other call of its queue for a whole deadline.
+ * overdue only if the cluster has also served no other call of its queue for a whole deadline. A transfer on a
+ * slow link counts as service, until an attempt fails.
  * Proof: `test/layers/client/Outage.test.ts`.
  */
 import * as FailureMeaning from "../../domain/api/FailureMeaning.ts"
@@ -23,6 +24,9 @@ interface Waiting {
 export class Outage<F extends Failure> {
   private readonly millis: number
   private servedAt = Number.NEGATIVE_INFINITY
+  private transferredAt = Number.NEGATIVE_INFINITY
+  /** Whether an attempt has failed since the last service. */
+  private hasFailed = false
   private refusal: { readonly failure: F; readonly at: number } | undefined
 
   constructor(deadlineMillis: number) {
@@ -36,18 +40,25 @@ export class Outage<F extends Failure> {
       answer instanceof Uint8Array ||
       !FailureMeaning.isTemporary(answer) ||
       FailureMeaning.isOfExpiry(answer)
-    if (isServed) this.servedAt = now
-    else this.noteRefusal(answer, now)
+    if (!isServed) return this.noteRefusal(answer, now)
+    this.servedAt = now
+    this.hasFailed = false
+  }
+
+  /** Records that answers have to wait for a message that is still on the link. */
+  noteTransfer(now: number): void {
+    if (!this.hasFailed) this.transferredAt = now
   }
 
   /** Records why the calls still wait. */
   noteRefusal(failure: F, at: number): void {
+    this.hasFailed = true
     if (FailureMeaning.of(failure).write === "none") this.refusal = { failure, at }
   }
 
   /** Returns when the call's deadline began. A wait behind calls that were served does not count. */
   startOf({ startedAt }: Waiting): number {
-    return Math.max(startedAt, this.servedAt)
+    return Math.max(startedAt, this.servedAt, this.transferredAt)
   }
 
   isOverdue(call: Waiting, now: number): boolean {

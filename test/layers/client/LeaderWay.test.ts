@@ -21,7 +21,9 @@ const connect = Effect.fnUntraced(function* (...endpoints: ReadonlyArray<string>
     foreign: new Set<number>(),
     dialled: [] as Array<number>,
     open: new Set<number>(),
-    statusCount: 0
+    statusCount: 0,
+    /** The members whose answers wait behind a transfer. */
+    busy: new Set<number>()
   }
   const open: typeof RpcConnection.open = Effect.fnUntraced(function* (endpoint: string) {
     const memberId = Number(endpoint.at(-1))
@@ -37,10 +39,11 @@ const connect = Effect.fnUntraced(function* (...endpoints: ReadonlyArray<string>
         const role = memberId === cluster.leader ? "Leader" : "Follower"
         const clusterId = cluster.foreign.has(memberId) ? "other" : "own"
         return { memberId, role, clusterId, leader: cluster.leader }
-      })
+      }).pipe(Effect.tap(() => (cluster.busy.has(memberId) ? Effect.never : Effect.void)))
     const connection: RpcConnection.RpcConnection = {
       endpoint,
       ask: (call) => call({ AdminStatus, memberId } as never) as never,
+      traffic: { bytes: () => 0, isTransferring: () => cluster.busy.has(memberId) },
       isAnswering: () => true,
       answers: Effect.void,
       silence: Effect.never,
@@ -98,6 +101,15 @@ describe("a client that first connects to a follower", () => {
         yield* Effect.ignore(call(fail))
         assert.strictEqual(yield* call(), 1)
       })
+  )
+
+  it.effect("stays with a leader whose status waits behind the client's own transfer", () =>
+    Effect.gen(function* () {
+      const { callFor, cluster } = yield* three
+      yield* callFor(2)
+      cluster.busy.add(3)
+      assert.deepStrictEqual(yield* callFor(60), [3])
+    })
   )
 
   it.effect("does not search for the leader while it has no calls to send", () =>

@@ -1,10 +1,10 @@
 /** SPEC §23: one silent node costs a holder no lease, and an election causes no extra renewals. */
-import { expect, it } from "@effect/vitest"
+import { describe, expect, it } from "@effect/vitest"
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as TestClock from "effect/testing/TestClock"
-import { ConnectionLost } from "../../../src/domain/api/Errors.ts"
+import { ConnectionLost, EndpointUnreachable } from "../../../src/domain/api/Errors.ts"
 import { LeaseUnknown } from "../../../src/domain/lease/Errors.ts"
 import { ClientTransport } from "../../../src/layers/client/ClientTransport.ts"
 import * as Endpoints from "../../../src/layers/client/Endpoints.ts"
@@ -122,3 +122,93 @@ it.effect("a repeated renewal reports an ended lease without waiting for the sil
     expect(renewal.pollUnsafe()).toMatchObject({ value: { _tag: "LeaseUnknown" } })
   })
 )
+
+describe("a renewal that its first connection answers only after 20 s", () => {
+  interface Link {
+    /** The client's own traffic on the first connection. */
+    readonly bytes?: number
+    readonly refusalCount?: number
+    readonly onSpare?: Effect.Effect<unknown, LeaseUnknown>
+  }
+
+  const connect = Effect.fnUntraced(function* (link: Link) {
+    const { bytes = 1_000_000, onSpare = Effect.void, refusalCount = 0 } = link
+    const counts = { dialled: 0, open: 0 }
+    const node = { renew: Effect.sleep(20_000) }
+    const open = Effect.fnUntraced(function* (endpoint: string) {
+      const isFirst = counts.dialled++ === 0
+      if (!isFirst && counts.dialled <= 1 + refusalCount)
+        return yield* new EndpointUnreachable({ endpoint, cause: "it was closed" })
+      counts.open += 1
+      yield* Effect.addFinalizer(() => Effect.sync(() => counts.open--))
+      const LeaseKeepAlive = () => Effect.as(isFirst ? node.renew : onSpare, times)
+      const connection: Connection.RpcConnection = {
+        endpoint,
+        ask: (call) => Connection.answered(endpoint, call({ LeaseKeepAlive } as never)),
+        traffic: { bytes: () => bytes, isTransferring: () => false },
+        isAnswering: () => true,
+        answers: Effect.void,
+        silence: Effect.never,
+        isOpen: () => true,
+        ended: Effect.never
+      }
+      return connection
+    })
+    const way = yield* Endpoints.make([{ host: "node", port: 1 }], { open })
+    const transport = Layer.succeed(ClientTransport, { way, deadlineMillis: 30_000 })
+    const leases = yield* Effect.provide(Leases, Layer.provide(LeasesClient.layer, transport))
+    /** Starts three renewals, and returns their outcomes after `millis`. */
+    const renewFor = Effect.fnUntraced(function* (millis: number) {
+      const renewals = yield* Effect.replicateEffect(start(leases.keepAlive(leaseId)), 3)
+      yield* TestClock.adjust(millis)
+      return [...new Set(renewals.map((renewal) => renewal.pollUnsafe()?._tag))]
+    })
+    return { counts, node, renewFor }
+  })
+
+  it.effect("shares one spare connection with other renewals, which closes after its use", () =>
+    Effect.gen(function* () {
+      const { counts, renewFor } = yield* connect({})
+      for (const _ of [1, 2, 3]) expect(yield* renewFor(4_000)).toEqual(["Success"])
+      expect(counts).toEqual({ dialled: 2, open: 2 })
+      yield* TestClock.adjust(10_000)
+      expect(counts).toEqual({ dialled: 2, open: 1 })
+    })
+  )
+
+  it.effect("dials a refused spare at most twice a second, however many renewals wait", () =>
+    Effect.gen(function* () {
+      const { counts, renewFor } = yield* connect({ refusalCount: Infinity })
+      for (let count = 0; count < 50; count++) yield* renewFor(100)
+      expect(counts.dialled).toBeLessThanOrEqual(11)
+    })
+  )
+
+  it.effect("opens no connection unless traffic since the last answer explains the delay", () =>
+    Effect.gen(function* () {
+      const idle = yield* connect({ bytes: 1_000 })
+      expect(yield* idle.renewFor(20_000)).toEqual(["Success"])
+      const busy = yield* connect({})
+      for (const millis of [100, 20_000]) {
+        busy.node.renew = Effect.sleep(millis)
+        expect(yield* busy.renewFor(millis)).toEqual(["Success"])
+      }
+      expect([idle.counts.dialled, busy.counts.dialled]).toEqual([1, 1])
+    })
+  )
+
+  it.effect.each<[string, Link, number, string]>([
+    ["succeeds there if no spare is accepted", { refusalCount: Infinity }, 20_000, "Success"],
+    ["dials again after a refusal", { refusalCount: 2 }, 4_000, "Success"],
+    [
+      "learns of an ended lease on the spare",
+      { onSpare: Effect.fail(new LeaseUnknown({ leaseId })) },
+      4_000,
+      "Failure"
+    ]
+  ])("%s", ([, link, millis, outcome]) =>
+    Effect.gen(function* () {
+      expect(yield* (yield* connect(link)).renewFor(millis)).toEqual([outcome])
+    })
+  )
+})

@@ -3,6 +3,7 @@
  */
 import { expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
+import * as Fiber from "effect/Fiber"
 import * as Layer from "effect/Layer"
 import * as TestClock from "effect/testing/TestClock"
 import { NotLeader } from "../../../src/domain/engine/Errors.ts"
@@ -107,3 +108,19 @@ it.effect("HeldLease keeps its lease if one renewal is answered late, but within
     expect(held.isLost()).toBe(false)
   }).pipe(Effect.provide(leasesOf(lateOnce)))
 })
+
+it.effect(
+  "HeldLease keeps a lease whose grant has waited for more than a TTL behind an upload",
+  () =>
+    Effect.gen(function* () {
+      const making = yield* Effect.forkChild(HeldLease.make({ ttlMillis }))
+      yield* TestClock.adjust(5 * ttlMillis)
+      expect((yield* Fiber.join(making)).isLost()).toBe(false)
+    }).pipe(
+      Effect.updateService(Leases, (leases) => ({
+        ...leases,
+        grant: (request) => Effect.delay(leases.grant(request), 2 * ttlMillis)
+      })),
+      Effect.provide(leasesOf(() => Effect.succeed({ ttlMillis })))
+    )
+)
