@@ -2,8 +2,8 @@
  * Decides when a call that waits in the client is overdue, and must not be sent any more (SPEC §7).
  *
  * A call's age alone does not decide, because a long backlog on a healthy cluster must succeed. The call is
- * overdue only if the cluster has also served no other call of its queue for a whole deadline. A transfer on a
- * slow link counts as service, until an attempt fails.
+ * overdue only if the cluster has also served no other call of its queue for a whole deadline. A transfer on
+ * a slow link counts as service, until an attempt fails.
  * Proof: `test/layers/client/Outage.test.ts`.
  */
 import * as FailureMeaning from "../../domain/api/FailureMeaning.ts"

@@ -7,6 +7,7 @@
  */
 import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
+import * as Fiber from "effect/Fiber"
 import * as RcMap from "effect/RcMap"
 import type * as Scope from "effect/Scope"
 import type { EndpointUnreachable } from "../../domain/api/Errors.ts"
@@ -68,6 +69,11 @@ export const make = Effect.fnUntraced(function* (
       const second: Effect.Effect<A, E, R> = Effect.flatMap(Effect.sleep(lateMillis), () =>
         traffic.bytes() - (clearedBytes.get(connection) ?? 0) >= bytesMin ? attempt : second
       )
-      return Effect.raceFirst(Effect.tap(first, clear), second)
+      // The answer must not wait for the cancellation of `first`, which is queued behind the same traffic.
+      return Effect.acquireUseRelease(
+        Effect.forkDetach(Effect.tap(first, clear), { startImmediately: true }),
+        (fiber) => Effect.raceFirst(Fiber.join(fiber), second),
+        (fiber) => Effect.sync(() => fiber.interruptUnsafe())
+      )
     })
 })

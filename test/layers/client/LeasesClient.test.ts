@@ -176,6 +176,14 @@ describe("a renewal that its first connection answers only after 20 s", () => {
     })
   )
 
+  it.effect("does not wait for its cancellation on the first connection", () =>
+    Effect.gen(function* () {
+      const { node, renewFor } = yield* connect({})
+      node.renew = Effect.onInterrupt(node.renew, () => Effect.sleep(1_000))
+      expect(yield* renewFor(500)).toEqual(["Success"])
+    })
+  )
+
   it.effect("dials a refused spare at most twice a second, however many renewals wait", () =>
     Effect.gen(function* () {
       const { counts, renewFor } = yield* connect({ refusalCount: Infinity })

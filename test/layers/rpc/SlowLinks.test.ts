@@ -102,7 +102,7 @@ describe("a direct message of 4 MiB", () => {
       Effect.gen(function* () {
         const read = yield* RequestReader.make
         const open = Effect.fnUntraced(function* (destroy: () => void) {
-          const link = yield* Queue.unbounded<Uint8Array | string>()
+          const link = yield* Queue.bounded<Uint8Array | string>(10)
           const reader = Effect.succeed({ pull: Queue.takeAll(link), upgrade: () => Effect.void })
           const { pull } = yield* read(
             { reader },
