@@ -464,7 +464,8 @@ export const make = Effect.fnUntraced(function* (
     ...addressesOf(endpoints, credentials),
     /** Sends one request. If there are several nodes, retries it as far as `repeat` allows. */
     ask,
-    isTransferring: (): boolean => currentConnection()?.traffic?.isTransferring() === true,
+    isTransferring: (only?: "upload"): boolean =>
+      currentConnection()?.traffic?.isTransferring(only) === true,
     /** Moves on if the current node is the one at `endpoint`, which has failed on another connection. */
     avoid: (endpoint: string): Effect.Effect<unknown> =>
       Effect.suspend(() => {
@@ -485,5 +486,5 @@ export type Endpoints = Effect.Success<ReturnType<typeof make>>
 /** Sends requests, also to a node in this process. */
 export type Sender = Omit<Endpoints, "avoid" | "isTransferring"> & {
   /** Whether new calls would wait behind a message that is still on the link. Absent without a link. */
-  readonly isTransferring?: () => boolean
+  readonly isTransferring?: Connection.Traffic["isTransferring"]
 }

@@ -122,8 +122,8 @@ export const make = Effect.fnUntraced(function* (
       yield* Effect.sleep(Backoff.millis(unsettledCount, pauseMillis))
     }
   }).pipe(Effect.forkScoped)
-  const isTransferring = () =>
-    way.isTransferring() || route.connection?.traffic?.isTransferring() === true
+  const isTransferring = (only?: "upload") =>
+    way.isTransferring(only) || route.connection?.traffic?.isTransferring(only) === true
   return { ...way, ask, isTransferring }
 })
 

@@ -1,9 +1,10 @@
 /**
  * A second connection to a node, for renewals that are late behind the client's own traffic (SPEC §23).
  *
- * It opens only if enough bytes have passed to explain the delay, so an election does not double the
- * connections of a fleet. Its failures reach no caller, because the first connection still carries each
- * renewal. Proof: `test/layers/client/LeasesClient.test.ts`, `MeteredLink.test.ts`.
+ * It opens only if enough bytes have passed to explain the delay, and a request that needs no leader is late
+ * too. So an election adds no connection. Its failures reach no caller, because the first connection still
+ * carries each renewal.
+ * Proof: `test/layers/client/LeasesClient.test.ts`, `MeteredLink.test.ts`.
  */
 import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
@@ -13,12 +14,13 @@ import type * as Scope from "effect/Scope"
 import type { EndpointUnreachable } from "../../domain/api/Errors.ts"
 import * as Limits from "../../domain/Limits.ts"
 import { LeaseUnknown } from "../../domain/lease/Errors.ts"
+import * as Detached from "../runtime/Detached.ts"
 import type { RpcConnection } from "../wire/Connection.ts"
 
-/** A renewal is late after this time. The shortest lease then still has time for a handshake. */
-const lateMillis = 250
+/** A request is late after this time. After two such waits, the shortest lease has time for a handshake. */
+const lateMillis = 150
 /** Fewer bytes cannot make a renewal late, even on the slowest link. */
-const bytesMin = lateMillis * Limits.linkBytesPerMilliMin
+const bytesMin = 2 * lateMillis * Limits.linkBytesPerMilliMin
 /** The connection closes after this time without a renewal. */
 const idleMillis = 10_000
 const retryMillis = 500
@@ -32,48 +34,54 @@ export const make = Effect.fnUntraced(function* (
 ) {
   const spares = yield* RcMap.make({ lookup: (_: string) => open, idleTimeToLive: idleMillis })
   let generation = 0
-  /** A connection's byte count when its last answered renewal left. Those bytes delay no later renewal. */
+  /** A connection's byte count when its last answered request left. Those bytes delay no later renewal. */
   const clearedBytes = new WeakMap<RpcConnection, number>()
+  const scope = yield* Effect.scope
 
   /** A failed spare is replaced once, after a pause, however many renewals have met it. */
   const replace = (endpoint: string): Effect.Effect<void> => {
     const failed = generation
-    return Effect.flatMap(Effect.sleep(retryMillis), () => {
+    const invalidate = Effect.flatMap(Effect.sleep(retryMillis), () => {
       if (generation !== failed) return Effect.void
       generation += 1
       return RcMap.invalidate(spares, endpoint)
     })
+    return Effect.flatMap(Effect.forkIn(invalidate, scope), Fiber.join)
   }
 
   return <A, E, R>(
     connection: RpcConnection,
     first: Effect.Effect<A, E, R>,
     send: (spare: RpcConnection) => Effect.Effect<A, E, R>
-  ): Effect.Effect<A, E, R> =>
-    Effect.suspend(() => {
-      const { endpoint, traffic } = connection
-      if (traffic === undefined) return first
-      const bytes = traffic.bytes()
-      const clear = Effect.sync(() => clearedBytes.set(connection, bytes))
-      const attempt = RcMap.get(spares, endpoint).pipe(
-        Effect.flatMap((spare) => Effect.raceFirst(send(spare), spare.silence)),
-        Effect.scoped,
-        // The cause is an interruption if the client has closed.
-        Effect.catchCause((cause): Effect.Effect<A, E, R> => {
-          const failure = Cause.squash(cause)
-          return failure instanceof LeaseUnknown
-            ? Effect.fail(failure as E)
-            : Effect.andThen(replace(endpoint), second)
-        })
-      )
-      const second: Effect.Effect<A, E, R> = Effect.flatMap(Effect.sleep(lateMillis), () =>
-        traffic.bytes() - (clearedBytes.get(connection) ?? 0) >= bytesMin ? attempt : second
-      )
-      // The answer must not wait for the cancellation of `first`, which is queued behind the same traffic.
-      return Effect.acquireUseRelease(
-        Effect.forkDetach(Effect.tap(first, clear), { startImmediately: true }),
-        (fiber) => Effect.raceFirst(Fiber.join(fiber), second),
-        (fiber) => Effect.sync(() => fiber.interruptUnsafe())
-      )
+  ): Effect.Effect<A, E, R> => {
+    const { endpoint, traffic } = connection
+    if (traffic === undefined) return first
+    const clearing = <B, F, S>(request: Effect.Effect<B, F, S>) =>
+      Effect.suspend(() => {
+        const bytes = traffic.bytes()
+        return Effect.tap(Detached.run(request), () =>
+          Effect.sync(() => clearedBytes.set(connection, bytes))
+        )
+      })
+    const attempt = RcMap.get(spares, endpoint).pipe(
+      Effect.flatMap((spare) => Effect.raceFirst(send(spare), spare.silence)),
+      Effect.scoped,
+      // The cause is an interruption if the client has closed.
+      Effect.catchCause((cause): Effect.Effect<A, E, R> => {
+        const failure = Cause.squash(cause)
+        return failure instanceof LeaseUnknown
+          ? Effect.fail(failure as E)
+          : Effect.andThen(replace(endpoint), second)
+      })
+    )
+    const second: Effect.Effect<A, E, R> = Effect.gen(function* () {
+      for (;;) {
+        yield* Effect.sleep(lateMillis)
+        if (traffic.bytes() - (clearedBytes.get(connection) ?? 0) < bytesMin) continue
+        const echo = yield* Effect.timeoutOption(clearing(traffic.echo), lateMillis)
+        if (echo._tag === "None") return yield* attempt
+      }
     })
+    return Effect.raceFirst(clearing(first), second)
+  }
 })

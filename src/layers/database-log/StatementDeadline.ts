@@ -8,11 +8,11 @@
  */
 import type { Duplex } from "node:stream"
 import * as Effect from "effect/Effect"
-import * as Fiber from "effect/Fiber"
 import type { Connection } from "effect/sql/SqlConnection"
 import type { SqlError } from "effect/sql/SqlError"
 import { linkBytesPerMilliMin } from "../../domain/Limits.ts"
 import * as ReadableError from "../../domain/ReadableError.ts"
+import * as Detached from "../runtime/Detached.ts"
 import * as RunningClock from "../runtime/RunningClock.ts"
 import type { Pool } from "./Pool.ts"
 
@@ -23,10 +23,7 @@ export const noAnswer = (message: string): Effect.Effect<never, NoAnswer> =>
 
 type Answer<A> = Effect.Effect<A, SqlError | NoAnswer>
 
-/**
- * Runs `use`, which uploads `bytes`, on a pooled connection. `use` runs in a separate fiber, so after a
- * time-out the caller returns at once and does not wait for the driver to cancel the statement.
- */
+/** Runs `use`, which uploads `bytes`, on a pooled connection. */
 type WithConnection = <A>(bytes: number, use: (connection: Connection) => Answer<A>) => Answer<A>
 
 const slowestMillisPerByte = 1 / linkBytesPerMilliMin
@@ -74,20 +71,16 @@ export function make(pool: Pool, answerMillis: number): WithConnection {
         if (isLarge) expect((2 * (now() - sentAtMillis)) / bytes)
         return result
       })
-      const wait = (answer: Answer<A>): Answer<A> => {
-        const duration = sinceMillis + limitMillis - now()
-        if (duration >= 1)
-          return RunningClock.timeoutOrElse(answer, { duration, orElse: () => wait(answer) })
+      const timeOut: Answer<never> = Effect.suspend(() => {
+        const remainingMillis = sinceMillis + limitMillis - now()
+        if (remainingMillis >= 1)
+          return Effect.andThen(RunningClock.sleep(remainingMillis), timeOut)
         if (stage === "connecting")
           return noAnswer(`no connection within ${answerMillis} ms: ${pool.shortage}`)
         if (stage === "sent" && isLarge) expect(Math.max(2 * millisPerByte, slowestMillisPerByte))
         return noAnswer(`no answer within ${limitMillis} ms`)
-      }
-      return Effect.acquireUseRelease(
-        Effect.forkDetach(Effect.interruptible(Effect.scoped(work))),
-        (fiber) => wait(Fiber.join(fiber)),
-        (fiber) => Effect.sync(() => fiber.interruptUnsafe())
-      )
+      })
+      return Effect.raceFirst(Detached.run(Effect.scoped(work)), timeOut)
     })
 }
 

@@ -10,6 +10,7 @@ import type * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import * as Semaphore from "effect/Semaphore"
 import * as Socket from "effect/socket/Socket"
+import * as Detached from "../runtime/Detached.ts"
 import * as MonotonicClock from "../runtime/MonotonicClock.ts"
 import * as RunningClock from "../runtime/RunningClock.ts"
 
@@ -78,7 +79,9 @@ export class RpcPulse {
       this.isFresh ? Effect.void : otherBytes
     )
     return Effect.suspend(() =>
-      this.isFresh ? Effect.void : Effect.raceFirst(Effect.map(probe, recordAnswer), otherBytes)
+      this.isFresh
+        ? Effect.void
+        : Effect.raceFirst(Effect.map(Detached.run(probe), recordAnswer), otherBytes)
     ).pipe(this.oneAtATime.withPermits(1))
   }
 }

@@ -134,7 +134,7 @@ describe("a renewal that its first connection answers only after 20 s", () => {
   const connect = Effect.fnUntraced(function* (link: Link) {
     const { bytes = 1_000_000, onSpare = Effect.void, refusalCount = 0 } = link
     const counts = { dialled: 0, open: 0 }
-    const node = { renew: Effect.sleep(20_000) }
+    const node = { renew: Effect.sleep(20_000), echo: Effect.sleep(20_000), laterBytes: 0 }
     const open = Effect.fnUntraced(function* (endpoint: string) {
       const isFirst = counts.dialled++ === 0
       if (!isFirst && counts.dialled <= 1 + refusalCount)
@@ -145,7 +145,11 @@ describe("a renewal that its first connection answers only after 20 s", () => {
       const connection: Connection.RpcConnection = {
         endpoint,
         ask: (call) => Connection.answered(endpoint, call({ LeaseKeepAlive } as never)),
-        traffic: { bytes: () => bytes, isTransferring: () => false },
+        traffic: {
+          bytes: () => bytes + node.laterBytes,
+          isTransferring: () => false,
+          echo: Effect.suspend(() => node.echo)
+        },
         isAnswering: () => true,
         answers: Effect.void,
         silence: Effect.never,
@@ -189,6 +193,26 @@ describe("a renewal that its first connection answers only after 20 s", () => {
       const { counts, renewFor } = yield* connect({ refusalCount: Infinity })
       for (let count = 0; count < 50; count++) yield* renewFor(100)
       expect(counts.dialled).toBeLessThanOrEqual(11)
+    })
+  )
+
+  it.effect("opens no connection for a busy holder that only waits for an election", () =>
+    Effect.gen(function* () {
+      const { counts, node, renewFor } = yield* connect({})
+      node.echo = Effect.sleep(100)
+      expect(yield* renewFor(20_000)).toEqual(["Success"])
+      expect(counts.dialled).toBe(1)
+    })
+  )
+
+  it.effect("replaces a refused spare even if the first connection answers meanwhile", () =>
+    Effect.gen(function* () {
+      const { node, renewFor } = yield* connect({ refusalCount: 1 })
+      node.renew = Effect.sleep(400)
+      yield* renewFor(1_000)
+      node.laterBytes = 1_000_000
+      node.renew = Effect.sleep(20_000)
+      expect(yield* renewFor(400)).toEqual(["Success"])
     })
   )
 

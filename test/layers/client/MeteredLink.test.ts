@@ -22,7 +22,7 @@ const slow = Link.slow(125_000)
 const connect = Effect.gen(function* () {
   const proxy = yield* TcpProxy.open({ target: (yield* servedNode).endpoint, random: () => 0 })
   const client = yield* Layer.build(
-    SealogClient.layer({ endpoints: [Endpoint.format(proxy.address)], deadline: 0 })
+    SealogClient.layer({ endpoints: [Endpoint.format(proxy.address)] })
   )
   const store = Context.get(client, KvStore)
   const putAll = (count: number, bytes: number) =>

@@ -29,7 +29,9 @@ it.effect("a call stops waiting for a probe behind a transfer once other bytes a
     const reader = Effect.succeed({ pull: Effect.succeed([Buffer.of(1)]) })
     const { pull } = yield* pulse.heardOn(Socket.make({ reader } as never)).reader
     yield* pulse.awaited(Effect.succeed(true))
-    const call = yield* start(pulse.awaited(Effect.never))
+    const call = yield* start(
+      pulse.awaited(Effect.onInterrupt(Effect.never, () => Effect.sleep(1_000)))
+    )
     yield* TestClock.adjust(2_000)
     expect(call.pollUnsafe()).toBeUndefined()
     yield* pull
