@@ -23,6 +23,8 @@ export interface ReleaseCheck {
   readonly run: (peer: Peer, node: Handshake.Node) => Effect.Effect<void, PeerRefused>
   /** Returns a refusal if this process is known to be too old. */
   readonly refusalOf: (node: Handshake.Node) => PeerRefused | undefined
+  /** Whether this process is known to send a whole probe again at each heartbeat's answer. */
+  readonly repeatsProbes: (node: Handshake.Node) => boolean
 }
 
 export const make = Effect.gen(function* () {
@@ -37,29 +39,30 @@ export const make = Effect.gen(function* () {
     keys: []
   }
   /** The newest answer of each member that this node has dialled. */
-  const verdicts = new Map<
+  const versions = new Map<
     MemberId,
-    { readonly openingId: OpeningId; readonly isTooOld: boolean }
+    { readonly openingId: OpeningId; readonly softwareVersion: string }
   >()
-  const isTooOld = ({ memberId, openingId }: Handshake.Node): boolean | undefined => {
-    const verdict = verdicts.get(memberId)
-    return verdict?.openingId === openingId ? verdict.isTooOld : undefined
+  const versionOf = ({ memberId, openingId }: Handshake.Node): string => {
+    const known = versions.get(memberId)
+    return known?.openingId === openingId ? known.softwareVersion : ""
   }
   const refusalOf: ReleaseCheck["refusalOf"] = (node) =>
-    isTooOld(node) === true
+    Compatibility.isTooOld({ softwareVersion: versionOf(node) })
       ? new PeerRefused({ reason: "protocolUnknown", peer: node.nodeName, memberId: node.memberId })
       : undefined
   const run: ReleaseCheck["run"] = Effect.fnUntraced(function* (peer, node) {
-    if (isTooOld(node) !== undefined) return
+    if (versionOf(node) !== "") return
     const answer = yield* ask({ ...node, address: peer.address, pin: peer.pin }, challenge).pipe(
       RunningClock.timeout(peerConnectTimeoutMillis),
       Effect.option
     )
     if (Option.isNone(answer)) return
     const { memberId, openingId } = node
-    verdicts.set(memberId, { openingId, isTooOld: Compatibility.isTooOld(answer.value) })
+    versions.set(memberId, { openingId, softwareVersion: answer.value.softwareVersion })
     const refusal = refusalOf(node)
     if (refusal !== undefined) return yield* refusal
   })
-  return { run, refusalOf } satisfies ReleaseCheck
+  const repeatsProbes = (node: Handshake.Node) => versionOf(node).startsWith("1.")
+  return { run, refusalOf, repeatsProbes } satisfies ReleaseCheck
 })
