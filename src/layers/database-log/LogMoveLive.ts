@@ -153,6 +153,13 @@ const make = Effect.fnUntraced(function* ({ groupId, movable }: Options) {
     return role === "Leader" ? Effect.void : refuse("notReady")
   })
 
+  const bytesAfter = (index: LogIndex): number => {
+    let bytes = 0
+    for (let next = Position.after(index); next <= lastIndex(); next++)
+      bytes += movable.own.entryBytes(next)
+    return bytes
+  }
+
   /** Copies a snapshot and most of the entries. A failure here leaves the directory's log intact. */
   const copyBulk = Effect.fnUntraced(function* (log: LeaderLog.LeaderLog) {
     // A snapshot shows the durable state, which on a new node can still be empty.
@@ -160,10 +167,12 @@ const make = Effect.fnUntraced(function* ({ groupId, movable }: Options) {
     const snapshot = yield* Snapshot.take(groupId)
     yield* copy(movable.own, log, snapshot.at.index)
     yield* log.keep(snapshot)
-    // A few entries can be large. What arrives during a quick pass can be copied quickly.
+    // A few entries can be large, so the last pass predicts how long the rest takes.
     for (let isQuick = false; !isQuick || lastIndex() - log.lastIndex > restCount; ) {
+      const passBytes = bytesAfter(log.lastIndex)
       const [took] = yield* Effect.timed(copy(movable.own, log, lastIndex()))
-      isQuick = Duration.toMillis(took) < restMillisMax / 2
+      const factor = Math.max(1, bytesAfter(log.lastIndex) / Math.max(1, passBytes))
+      isQuick = factor * Duration.toMillis(took) < restMillisMax / 2
     }
   }, Effect.scoped)
 

@@ -3,14 +3,14 @@
  * (SPEC §25).
  *
  * A response shows its progress, so the limit begins again with every byte that arrives. An upload shows
- * none, so it gets the time that the link has needed before.
- * Proof: `test/layers/database-log/SlowLink.test.ts`.
+ * none, so it gets more time once an upload has timed out.
+ * Proof: `test/layers/database-log/StatementDeadline.test.ts`, `SlowLink.test.ts`.
  */
 import type { Duplex } from "node:stream"
 import * as Effect from "effect/Effect"
 import type { Connection } from "effect/sql/SqlConnection"
 import type { SqlError } from "effect/sql/SqlError"
-import { linkBytesPerMilliMin } from "../../domain/Limits.ts"
+import { linkBytesPerMilliMin, sharedCommitBytesMax } from "../../domain/Limits.ts"
 import * as ReadableError from "../../domain/ReadableError.ts"
 import * as Detached from "../runtime/Detached.ts"
 import * as RunningClock from "../runtime/RunningClock.ts"
@@ -29,13 +29,15 @@ type WithConnection = <A>(bytes: number, use: (connection: Connection) => Answer
 const slowestMillisPerByte = 1 / linkBytesPerMilliMin
 /** This many uploads can share the slowest link, as a default pool's connections do. */
 const sharersMax = 4
+/** Enough for the largest commit. The default `patience` then leaves time for another attempt. */
+const uploadMillisMax = sharedCommitBytesMax * slowestMillisPerByte
+
+const raised = (millisPerByte: number): number =>
+  Math.min(Math.max(2 * millisPerByte, slowestMillisPerByte), sharersMax * slowestMillisPerByte)
 
 export function make(pool: Pool, answerMillis: number): WithConnection {
-  /** The time that an upload gets for each byte, in addition to `answerMillis`. */
+  /** The time that an upload gets for each byte, in addition to `answerMillis`. Only a time-out raises it. */
   let millisPerByte = 0
-  const expect = (millis: number): void => {
-    millisPerByte = Math.min(millis, sharersMax * slowestMillisPerByte)
-  }
   // A `password` Effect can fail only with a defect, whose text could hold the secret.
   const reserve = Effect.catchDefect(pool.reserve, () =>
     noAnswer(
@@ -57,7 +59,9 @@ export function make(pool: Pool, answerMillis: number): WithConnection {
         // If the limit also covered the wait for a connection, a busy pool would cancel every statement.
         restart()
         stage = "testing"
-        const uploadMillis = isLarge ? Math.floor(bytes * millisPerByte) : 0
+        const uploadMillis = isLarge
+          ? Math.floor(Math.min(bytes * millisPerByte, uploadMillisMax))
+          : 0
         // After a failover, the pool's other connections are dead too. None of them gets the longer limit.
         if (uploadMillis > answerMillis) yield* connection.execute("SELECT 1", [], undefined)
         stage = "sent"
@@ -68,7 +72,7 @@ export function make(pool: Pool, answerMillis: number): WithConnection {
           use(connection),
           Effect.sync(() => socket?.off("data", restart))
         )
-        if (isLarge) expect((2 * (now() - sentAtMillis)) / bytes)
+        if (isLarge) millisPerByte = Math.min(millisPerByte, (2 * (now() - sentAtMillis)) / bytes)
         return result
       })
       const timeOut: Answer<never> = Effect.suspend(() => {
@@ -77,7 +81,7 @@ export function make(pool: Pool, answerMillis: number): WithConnection {
           return Effect.andThen(RunningClock.sleep(remainingMillis), timeOut)
         if (stage === "connecting")
           return noAnswer(`no connection within ${answerMillis} ms: ${pool.shortage}`)
-        if (stage === "sent" && isLarge) expect(Math.max(2 * millisPerByte, slowestMillisPerByte))
+        if (stage === "sent" && isLarge) millisPerByte = raised(millisPerByte)
         return noAnswer(`no answer within ${limitMillis} ms`)
       })
       return Effect.raceFirst(Detached.run(Effect.scoped(work)), timeOut)

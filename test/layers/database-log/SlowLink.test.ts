@@ -117,15 +117,4 @@ describe("a connection whose bytes stop", () => {
     expect((yield* Fiber.join(read)).message).toContain(usualLimit)
     proxy.set(Link.cut)
   })
-
-  test("gets no large append's longer limit", function* ({ log, proxy, sent, writer }) {
-    // The pool then has several idle connections, as before a failover.
-    proxy.set(Link.joined({ toClient: Link.delay(100) }))
-    yield* Effect.all(Array(3).fill(answered(log.head)), { concurrency: "unbounded" })
-    proxy.set(Link.blackHole())
-    const append = Effect.flip(writer.send(writer.next({ texts: [large] })))
-    for (let count = 0; count < 3; count++) expect((yield* append).message).toContain(usualLimit)
-    expect(sent("append")).toBeLessThanOrEqual(1)
-    proxy.set(Link.cut)
-  })
 })

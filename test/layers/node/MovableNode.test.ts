@@ -156,35 +156,44 @@ describe("a log that moves from a node's data directory to a database", () => {
     }).pipe(Effect.scoped)
   )
 
-  it.live("copies a large entry that arrives beside the snapshot before it pauses writes", () =>
-    Effect.gen(function* () {
-      const database = new MemoryDatabase()
-      const directory = yield* TemporaryDirectory.make("movable")
-      const large = "x".repeat(1_000_000)
-      let write = (_key: string, _value: string): Effect.Effect<unknown> => Effect.void
-      const slowLink = Layer.effect(
-        SharedLog,
-        Effect.map(SharedLog, (shared) => ({
-          ...shared,
-          saveSnapshot: (...given) =>
-            Effect.andThen(write("large", large), shared.saveSnapshot(...given)),
-          // The large entry's upload lasts until another write has succeeded.
-          append: (append) =>
-            append.entries.some(({ data }) => data.length >= large.length)
-              ? Effect.andThen(write("beside", "1"), shared.append(append))
-              : shared.append(append)
-        }))
-      )
-      const node = MovableNode.layerKv(options(directory))
-      yield* Effect.gen(function* () {
-        const context = yield* Effect.context<Layer.Success<typeof node>>()
-        write = (key, value) => Effect.orDie(Effect.provideContext(put(key, value), context))
-        yield* move
-        write = () => Effect.void
-      }).pipe(Effect.provide(node.pipe(Layer.provide(slowLink), Layer.provide(provided(database)))))
-      const stored = Effect.all([get("large"), get("beside")])
-      assert.deepStrictEqual(yield* Effect.provide(stored, openShared(database)), [large, "1"])
-    }).pipe(Effect.scoped)
+  it.live.each(["the snapshot", "a small entry"])(
+    "copies a large entry that arrives beside %s before it pauses writes",
+    (beside) =>
+      Effect.gen(function* () {
+        const database = new MemoryDatabase()
+        const directory = yield* TemporaryDirectory.make("movable")
+        const [small, large] = ["x".repeat(10_000), "x".repeat(1_000_000)]
+        let write = (_key: string, _value: string): Effect.Effect<unknown> => Effect.void
+        const slowLink = Layer.effect(
+          SharedLog,
+          Effect.map(SharedLog, (shared) => ({
+            ...shared,
+            saveSnapshot: (...given) =>
+              Effect.andThen(
+                beside === "the snapshot" ? write("large", large) : write("small", small),
+                shared.saveSnapshot(...given)
+              ),
+            // The large entry's upload lasts until another write has succeeded.
+            append: Effect.fnUntraced(function* (append) {
+              const bytes = Math.max(...append.entries.map(({ data }) => data.length))
+              if (bytes >= large.length) yield* write("beside", "1")
+              else if (bytes >= small.length) yield* Effect.delay(write("large", large), 50)
+              yield* shared.append(append)
+            })
+          }))
+        )
+        const node = MovableNode.layerKv(options(directory))
+        yield* Effect.gen(function* () {
+          const context = yield* Effect.context<Layer.Success<typeof node>>()
+          write = (key, value) => Effect.orDie(Effect.provideContext(put(key, value), context))
+          yield* move
+          write = () => Effect.void
+        }).pipe(
+          Effect.provide(node.pipe(Layer.provide(slowLink), Layer.provide(provided(database))))
+        )
+        const stored = Effect.all([get("large"), get("beside")])
+        assert.deepStrictEqual(yield* Effect.provide(stored, openShared(database)), [large, "1"])
+      }).pipe(Effect.scoped)
   )
 
   it.live("keeps its data, its node name and its encryption", () =>
