@@ -66,7 +66,7 @@ export const layer: Layer.Layer<OwnNode, never, AppliedState | Handlers.Services
         const scope = yield* Effect.acquireRelease(Scope.fork(nodeScope), (scope) =>
           Scope.close(scope, Exit.void)
         )
-        return yield* Handlers.clientInProcess("client").pipe(
+        return yield* Handlers.clientOfProgram.pipe(
           Scope.provide(scope),
           Effect.provideContext(services)
         )

@@ -49,16 +49,15 @@ export const Current: Context.Reference<Connection | undefined> = Context.Refere
   Connection | undefined
 >("sealog/DirectServer", { defaultValue: () => undefined })
 
-/** Returns a function that opens the direct path of one connection. */
-export const make = Effect.gen(function* () {
+/**
+ * Returns a function that passes a frame through the middleware to its handler. Run each frame in a fiber of
+ * its own, because the frame counts against the caller's share until that fiber ends.
+ */
+export const makeRespond = Effect.gen(function* () {
   const handlers = yield* KvFrames.make
   const judge = yield* AuthMiddleware
-  const drain = yield* RpcDrain
-  const isTraced = (yield* Tracer.Tracer) !== Tracer.nativeTracer
   const client = new Rpc.ServerClient(0)
-  const openShortWay = isTraced ? undefined : yield* ShortGets.make
-
-  const serve = <T extends Tag>(tag: T, id: number, payload: PayloadOf<T>, write: Write) => {
+  return <T extends Tag>(tag: T, id: number, payload: PayloadOf<T>): Served => {
     const request = {
       rpc: SealogApi.requests.get(tag) as unknown as Rpc.AnyWithProps,
       client,
@@ -67,10 +66,25 @@ export const make = Effect.gen(function* () {
       headers: Headers.empty,
       payload
     }
-    const response = Effect.suspend(
+    return Effect.suspend(
       () => judge(handlers[tag](payload, request) as never, request) as unknown as Served
     )
-    const exchange = Effect.flatMap(Effect.exit(response), (exit) =>
+  }
+})
+
+/** Effect copies a context after eight additions. Without this one copy, every frame would cause one. */
+export const runForkWith = (context: Context.Context<never>) =>
+  Effect.runForkWith(Context.makeUnsafe<never>(new Map(context.mapUnsafe)))
+
+/** Returns a function that opens the direct path of one connection. */
+export const make = Effect.gen(function* () {
+  const respond = yield* makeRespond
+  const drain = yield* RpcDrain
+  const isTraced = (yield* Tracer.Tracer) !== Tracer.nativeTracer
+  const openShortWay = isTraced ? undefined : yield* ShortGets.make
+
+  const serve = <T extends Tag>(tag: T, id: number, payload: PayloadOf<T>, write: Write) => {
+    const exchange = Effect.flatMap(Effect.exit(respond(tag, id, payload)), (exit) =>
       Effect.andThen(write(encodeResponse(id, exit)), exit)
     )
     // As in RPC, a shutdown waits for the request, and its memory stays reserved, until the response is sent.
@@ -89,8 +103,7 @@ export const make = Effect.gen(function* () {
         return Fiber.interruptAll([...fibers.values()])
       }),
       receiverWith: (context) => {
-        // Effect copies a context after eight additions. Without this one copy, every frame would cause one.
-        const runFork = Effect.runForkWith(Context.makeUnsafe<never>(new Map(context.mapUnsafe)))
+        const runFork = runForkWith(context)
         const start = <T extends Tag>(tag: T, frame: PayloadOf<T> & { readonly id: number }) => {
           const { id } = frame
           const fiber = runFork(serve(tag, id, frame, write))
