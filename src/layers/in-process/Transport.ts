@@ -2,7 +2,7 @@
  * Carries a client's requests to the node in the same process, without a socket. The client and the handlers
  * are those of a network, so retries, limits and errors are the same.
  *
- * Proof: `test/layers/in-process/Open.test.ts`.
+ * Proof: `test/layers/in-process/Open.test.ts`, `test/layers/in-process/Transport.test.ts`.
  */
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
@@ -23,9 +23,14 @@ export const layer = (deadlineMillis: number): Layer.Layer<ClientTransport, Node
       const ifOpen = Effect.suspend(() =>
         scope.state._tag === "Closed" ? Effect.fail(Endpoints.clientClosed) : Effect.void
       )
-      const ask: Endpoints.Sender["ask"] = (_repeat, call) =>
+      const send: Endpoints.Sender["ask"] = (_repeat, call) =>
         Effect.flatMap(ifOpen, () => Connection.answered("this process", call(rpc)))
-      return { way: { ask, endpoint: () => undefined }, deadlineMillis }
+      // The node can answer at once, so a loop of calls would starve the program's timers and I/O.
+      const ask: typeof send = (repeat, call) =>
+        Effect.ensuring(send(repeat, call), Effect.yieldNow)
+      const endpoint = () => undefined
+      // A write or a linearizable get has already waited for a turn of the event loop, in its `Outbox`.
+      return { way: { ask, endpoint }, leaderWay: { ask: send, endpoint }, deadlineMillis }
     })
   )
 
