@@ -36,6 +36,7 @@ const foreignFlags: Readonly<Record<string, string>> = {
   "docs/embed/postgresql.md": "--statistics",
   "docs/embed/procedures.md": "--reset",
   "docs/embed/start.md": "--global --location",
+  "docs/embed/troubleshooting.md": "--experimental-vm-modules",
   "docs/operate/data.md": "--from-key",
   "docs/operate/http.md": "--oauth2-bearer",
   "docs/operate/kek.md": `--ciphertext-blob --ciphertext-file --key --key-id --keyring --location --output

@@ -88,12 +88,15 @@ it("every exported error has its message as a field, which a framework can assig
   const withGetter = [Public, Client, Extend, Shared]
     .flatMap(errorPrototypesOf)
     .filter((one) => Object.getOwnPropertyDescriptor(one, "message")?.get !== undefined)
-  const others = withGetter.filter((one) => one[inspect] !== Client.LockLost.prototype[inspect])
+  const others = withGetter.filter(
+    (one) => Reflect.get(one, inspect) !== Reflect.get(Client.LockLost.prototype, inspect)
+  )
   expect(withGetter.length).toBeGreaterThan(100)
   expect(others.map(({ name }) => name)).toEqual([])
 
   const cause = new Client.SpaceLow({ freeBytes: 1, freeBytesMin: 2 })
-  for (const error of [cause, new Client.ImportStopped({ count: 7, cause })]) {
+  const errors: ReadonlyArray<Error> = [cause, new Client.ImportStopped({ count: 7, cause })]
+  for (const error of errors) {
     const { message } = error
     expect(structuredClone(error).message).toBe(message)
     error.message = `while loading: ${message}`
