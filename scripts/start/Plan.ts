@@ -46,10 +46,10 @@ export function planOf({ beginsInPlaintext, directory, port }: PlanOptions): Pla
   return { beginsInPlaintext, nodes, kekFile: join(directory, "kek") }
 }
 
-/** The arguments that start the web page for these nodes, on any free port. */
+/** Starts the web page on any free port. A `SOCKET` needs no access file, even after `access add`. */
 export const pageArguments = ({ nodes }: Plan) => [
   "ui",
-  ...["--endpoint", nodes.map(({ clients }) => clients).join(",")]
+  ...["--endpoint", nodes.map(({ directory }) => join(directory, "SOCKET")).join(",")]
 ]
 
 /** Every node gets the same bootstrap list. A node that is already a member ignores it. */

@@ -73,22 +73,37 @@ const started = Effect.fnUntraced(function* (environment: Readonly<Record<string
 
 describe("sealog ui", () => {
   it.live(
-    "shows that a new cluster is healthy, and that its values and log are sealed",
+    "shows that a new cluster is healthy, that its values and log are sealed, and goes on after the first `access add`",
     (context) =>
       Effect.gen(function* () {
         context.skip(Browser.missing !== undefined, Browser.missing)
-        const { address, connect } = yield* started()
+        const { address, connect, endpoint } = yield* started()
         const page = yield* Browser.open({ width: 1_100, height: 930 })
         const url = yield* address
         const client = yield* connect
-        const written = client.put("greeting", Buffer.from("hello"))
-        yield* Effect.forkScoped(Effect.forever(Effect.andThen(written, Effect.sleep(5))))
+        yield* client.put("greeting", "hello")
         yield* Effect.promise(async () => {
           await page.goto(url)
           await page.getByText("Values sealed").waitFor()
           await page.getByText("Log sealed").waitFor()
           await page.getByText("All is well").waitFor()
         })
+        const file = join(yield* Process.temporaryDirectory, "admin")
+        yield* Process.succeed(
+          "access",
+          "add",
+          "a",
+          "--role",
+          "admin",
+          "--out",
+          file,
+          "--endpoint",
+          endpoint
+        )
+        yield* Process.succeed("kv", "put", "second", "key", "--access", file)
+        yield* Effect.promise(() =>
+          page.locator("#members dd:first-of-type", { hasText: /^2$/ }).first().waitFor()
+        )
       }).pipe(Effect.scoped)
   )
 
@@ -193,7 +208,7 @@ describe("sealog ui", () => {
           ])
           await page.locator("#run-steps .done", { hasText: "Scrub old files" }).waitFor()
           await page.getByText("All is well").waitFor()
-          await page.getByText("nothing left to do").waitFor()
+          await page.getByRole("button", { name: "Audit every member…" }).waitFor()
           assert.strictEqual(await page.getByText("values, log, names").count(), 3)
           assert.strictEqual(await page.locator("#run-steps .done").count(), 5)
           assert.notMatch(await page.locator("#run").innerText(), /no plaintext|clean/)

@@ -17,14 +17,11 @@ import * as HttpServerRequest from "effect/http/HttpServerRequest"
 import * as HttpServerResponse from "effect/http/HttpServerResponse"
 import * as Layer from "effect/Layer"
 import * as Schema from "effect/Schema"
-import * as Stream from "effect/Stream"
 import * as Endpoint from "../../domain/Endpoint.ts"
-import type * as RpcClientSocket from "../client/RpcClientSocket.ts"
 import * as HttpMethods from "../socket/HttpMethods.ts"
 import type * as ClusterWatch from "./ClusterWatch.ts"
 import * as LoopbackServer from "./LoopbackServer.ts"
 import * as UiActions from "./UiActions.ts"
-import * as UiEncryption from "./UiEncryption.ts"
 import * as UiSessions from "./UiSessions.ts"
 
 const bodyBytesMax = 64 * 1024
@@ -60,17 +57,11 @@ const routes: ReadonlyArray<HttpMethods.Route> = [
   { method: "POST", path: "/do" }
 ]
 
-const openHint = "Open the most recent URL that `sealog ui` printed.\n"
-const evictionNote = "This browser was signed out, because too many browsers opened the page. "
-
 type Answer = HttpServerResponse.HttpServerResponse
-
-type Watch = Effect.Success<ReturnType<typeof ClusterWatch.make>>
 
 export interface Options<E> {
   readonly listen: Endpoint.Endpoint
-  readonly client: RpcClientSocket.Client
-  readonly watch: Watch
+  readonly watch: ClusterWatch.Watch
   /**
    * Shows the operator a sign-in URL. Each URL works only once, so this is called again after each sign-in.
    */
@@ -80,47 +71,34 @@ export interface Options<E> {
 const json = (body: unknown, status = 200): Answer =>
   HttpServerResponse.jsonUnsafe(body, { status, headers })
 
-/** Streams one line of JSON for each cluster state, and for each progress update of an encryption run. */
-const statesOf = (
-  { states }: Watch,
-  { runs }: UiEncryption.UiEncryption,
-  browser: UiSessions.Browser
-): Answer =>
-  HttpServerResponse.stream(
-    UiSessions.shownTo(
-      browser,
-      Stream.merge(
-        states,
-        Stream.map(runs, (run) => ({ run })),
-        { haltStrategy: "left" }
-      )
-    ).pipe(
-      Stream.map((state) => `${JSON.stringify(state)}\n`),
-      Stream.encodeText
-    ),
-    { contentType: "application/x-ndjson", headers }
-  )
+/** `since` is the time of the last sample that the browser has. */
+const handleState = (watch: ClusterWatch.Watch) =>
+  Effect.gen(function* () {
+    const { url } = yield* HttpServerRequest.HttpServerRequest
+    return json(yield* watch.read(Number(/\?since=(\d+)$/.exec(url)?.[1] ?? 0)))
+  })
 
-const handleAction = (
-  { client, watch }: Pick<Options<never>, "client" | "watch">,
-  encryption: UiEncryption.UiEncryption
-) =>
+const handleAction = (watch: ClusterWatch.Watch) =>
   Effect.gen(function* () {
     const action = yield* HttpServerRequest.schemaBodyJson(UiActions.Action)
     yield* watch.hurry
-    return json(yield* UiActions.run(client, encryption, action))
+    return json(yield* UiActions.run(watch.client(), watch.start, action))
   }).pipe(
     Effect.catch((failure) =>
       Effect.succeed(json({ error: failure._tag, message: failure.message }, 400))
     )
   )
 
-const refuse = (text: string): Answer =>
-  HttpServerResponse.text(`${text}${openHint}`, {
-    status: 403,
-    contentType: "text/plain; charset=utf-8",
-    headers
-  })
+const refusals: Record<UiSessions.Refusal, string> = {
+  none: "This browser has not signed in",
+  evicted: "This browser was signed out, because too many browsers opened the page",
+  restarted: "This browser was signed out, because `sealog ui` was restarted",
+  used: "This address has already signed in a browser, and works only once",
+  foreign: "This address is incomplete, or an earlier `sealog ui` printed it"
+}
+
+const refuse = (reason: UiSessions.Refusal): Answer =>
+  json({ error: "SignedOut", message: refusals[reason] }, 403)
 
 /**
  * Accepts a request only if its `Origin` header matches this server, so that other sites cannot post actions.
@@ -139,15 +117,10 @@ const bearer = /^Bearer (\S+)$/
 /** Serves until the scope closes. */
 export const serve = Effect.fnUntraced(function* <E>(options: Options<E>) {
   const sessions = new UiSessions.UiSessions()
-  const encryption = yield* UiEncryption.make(options.client)
-  const requireSession = <E, R>(
-    answerTo: (browser: UiSessions.Browser) => Effect.Effect<Answer, E, R>
-  ) =>
+  const requireSession = <E, R>(answer: Effect.Effect<Answer, E, R>) =>
     Effect.flatMap(HttpServerRequest.HttpServerRequest, ({ headers: { authorization = "" } }) => {
-      const secret = bearer.exec(authorization)?.[1]
-      const browser = secret === undefined ? undefined : sessions.find(secret)
-      if (browser !== undefined) return answerTo(browser)
-      return Effect.succeed(refuse(secret === undefined ? "" : evictionNote))
+      const refusal = sessions.check(bearer.exec(authorization)?.[1])
+      return refusal === undefined ? answer : Effect.succeed(refuse(refusal))
     })
   let address: Endpoint.Endpoint | undefined
   const invite = Effect.suspend(() =>
@@ -158,10 +131,10 @@ export const serve = Effect.fnUntraced(function* <E>(options: Options<E>) {
   const handleOpen = Effect.gen(function* () {
     const { token } = yield* HttpServerRequest.schemaBodyJson(Opening)
     const secret = sessions.begin(token)
-    if (secret === undefined) return refuse("")
+    if (secret === undefined) return refuse(sessions.isOwn(token) ? "used" : "foreign")
     yield* Effect.ignore(invite)
     return json({ secret })
-  }).pipe(Effect.orElseSucceed(() => refuse("")))
+  }).pipe(Effect.orElseSucceed(() => refuse("foreign")))
   const pages = Object.entries(files).map(([path, [name, contentType]]) => {
     const text = readFileSync(join(import.meta.dirname, "page", name), "utf8")
     const page = Effect.succeed(HttpServerResponse.text(text, { contentType, headers }))
@@ -172,16 +145,8 @@ export const serve = Effect.fnUntraced(function* <E>(options: Options<E>) {
     Layer.mergeAll(
       HttpMethods.others(routes),
       HttpRouter.add("POST", "/open", requireSameOrigin(handleOpen)),
-      HttpRouter.add(
-        "GET",
-        "/state",
-        requireSession((browser) => Effect.sync(() => statesOf(options.watch, encryption, browser)))
-      ),
-      HttpRouter.add(
-        "POST",
-        "/do",
-        requireSameOrigin(requireSession(() => handleAction(options, encryption)))
-      ),
+      HttpRouter.add("GET", "/state", requireSession(handleState(options.watch))),
+      HttpRouter.add("POST", "/do", requireSameOrigin(requireSession(handleAction(options.watch)))),
       ...pages
     ),
     // A browser behind a TLS proxy sends an `Origin` that this server refuses.

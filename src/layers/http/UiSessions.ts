@@ -2,37 +2,33 @@
  * Tracks the browsers that may use the page of `sealog ui`. Each browser has presented a single-use token.
  *
  * At most `browsersMax` browsers can be signed in. At that limit, each new sign-in evicts the least recently
- * used browser that has no open stream of updates. If every browser has an open stream, the least recently
- * used of them all is evicted.
- * Proof: `test/layers/http/UiServer.test.ts`.
+ * used browser. Proof: `test/layers/http/UiServer.test.ts`.
  */
 import { createHash, randomBytes, timingSafeEqual } from "node:crypto"
-import * as Deferred from "effect/Deferred"
-import * as Effect from "effect/Effect"
-import * as Stream from "effect/Stream"
 
 export const browsersMax = 32
 
-export const draw = (): string => randomBytes(24).toString("base64url")
+const draw = (): string => randomBytes(24).toString("base64url")
 const hashOf = (secret: string): Buffer => createHash("sha256").update(secret).digest()
 
-/** The mutable state of one signed-in browser. */
-export interface Browser {
-  readonly hash: Buffer
-  /** The number of streams that the browser has open. */
-  streamCount: number
-  readonly gone: Deferred.Deferred<void>
-}
+/** Why a secret is refused (`none`, `evicted`, `restarted`), or a token (`used`, `foreign`). */
+export type Refusal = "none" | "evicted" | "restarted" | "used" | "foreign"
 
 /** The mutable list of signed-in browsers. */
 export class UiSessions {
-  /** Ordered from the least to the most recently used. */
-  private browsers: ReadonlyArray<Browser> = []
-  private token = draw()
+  /** Ends every token and secret of this process. It grants nothing, and only explains a refusal. */
+  private readonly mark = randomBytes(6).toString("base64url")
+  /** The hashes of the secrets, from the least to the most recently used. */
+  private hashes: ReadonlyArray<Buffer> = []
+  private token = draw() + this.mark
 
   /** The single-use token with which the next browser can sign in. */
   get next(): string {
     return this.token
+  }
+
+  isOwn(tokenOrSecret: string): boolean {
+    return tokenOrSecret.endsWith(this.mark)
   }
 
   /**
@@ -41,49 +37,19 @@ export class UiSessions {
    */
   begin(token: string): string | undefined {
     if (!timingSafeEqual(hashOf(token), hashOf(this.token))) return undefined
-    this.token = draw()
-    const secret = draw()
-    if (this.browsers.length === browsersMax) this.evict()
-    const browser = { hash: hashOf(secret), streamCount: 0, gone: Deferred.makeUnsafe<void>() }
-    this.browsers = [...this.browsers, browser]
+    this.token = draw() + this.mark
+    const secret = draw() + this.mark
+    this.hashes = [...this.hashes, hashOf(secret)].slice(-browsersMax)
     return secret
   }
 
-  /** Returns the browser that has this secret, and marks it as the most recently used. */
-  find(secret: string): Browser | undefined {
+  /** Returns `undefined` for the secret of a signed-in browser, and marks it as the most recently used. */
+  check(secret: string | undefined): Refusal | undefined {
+    if (secret === undefined) return "none"
     const hash = hashOf(secret)
-    const match = this.browsers.filter((browser) => timingSafeEqual(browser.hash, hash))[0]
-    if (match !== undefined) {
-      this.browsers = [...this.browsers.filter((browser) => browser !== match), match]
-    }
-    return match
-  }
-
-  private evict(): void {
-    const [oldest] = this.browsers
-    const evicted = this.browsers.find(({ streamCount }) => streamCount === 0) ?? oldest
-    if (evicted === undefined) return
-    this.browsers = this.browsers.filter((browser) => browser !== evicted)
-    Deferred.doneUnsafe(evicted.gone, Effect.void)
+    const others = this.hashes.filter((other) => !timingSafeEqual(other, hash))
+    if (others.length === this.hashes.length) return this.isOwn(secret) ? "evicted" : "restarted"
+    this.hashes = [...others, hash]
+    return undefined
   }
 }
-
-/**
- * Adds one to the browser's `streamCount` for as long as the stream is open. Ends the stream if the browser
- * is evicted.
- */
-export const shownTo = <A, E, R>(browser: Browser, stream: Stream.Stream<A, E, R>) =>
-  Stream.unwrap(
-    Effect.as(
-      Effect.acquireRelease(
-        Effect.sync(() => {
-          browser.streamCount += 1
-        }),
-        () =>
-          Effect.sync(() => {
-            browser.streamCount -= 1
-          })
-      ),
-      Stream.interruptWhen(stream, Deferred.await(browser.gone))
-    )
-  )

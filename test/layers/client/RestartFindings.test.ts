@@ -138,21 +138,16 @@ describe("while a member reports RestartUnsafe", () => {
     () =>
       Effect.gen(function* () {
         const { client, raise } = yield* serve
-        const page = yield* UiEncryption.make({
-          ...client,
-          rewrite: Effect.tap(client.rewrite, raise)
-        })
-        yield* page.start
-        const runs = yield* Stream.runCollect(
-          Stream.takeUntil(page.runs, ({ result }) => result !== undefined)
-        )
+        const runs: Array<UiEncryption.Run> = []
+        const raising = { ...client, rewrite: Effect.tap(client.rewrite, raise) }
+        yield* UiEncryption.run(raising, "encryption", (run) => runs.push(run))
         const { result, steps } = runs.at(-1)!
         expect(result!.notes[0]).toEqual(finding)
-        expect(steps.slice(3).map(({ state }) => state)).toEqual(["done", "waiting", "waiting"])
+        expect(steps.slice(3).map(({ state }) => state)).toEqual(["done"])
         for (const _tag of ["SealValues", "SealLog"])
-          expect((yield* Effect.flip(UiActions.run(client, page, { _tag })))._tag).toBe(
-            "RestartUnsafe"
-          )
+          expect(
+            (yield* Effect.flip(UiActions.run(client, () => Effect.void, { _tag })))._tag
+          ).toBe("RestartUnsafe")
       })
   )
 

@@ -4,7 +4,7 @@ import * as Effect from "effect/Effect"
 import * as CommandInProcess from "../../support/CommandInProcess.ts"
 import { servedNode } from "../../support/ServedNode.ts"
 
-/** Signs in as the page does, and reads the stream of states until it names the node or ends. */
+/** Signs in as the page does, and reads the state. */
 async function statesAt({ href, origin }: URL): Promise<string> {
   const opened = await fetch(`${origin}/open`, {
     method: "POST",
@@ -13,12 +13,7 @@ async function statesAt({ href, origin }: URL): Promise<string> {
   })
   const { secret } = (await opened.json()) as { readonly secret: string }
   const states = await fetch(`${origin}/state`, { headers: { authorization: `Bearer ${secret}` } })
-  let text = ""
-  for await (const piece of states.body!.pipeThrough(new TextDecoderStream())) {
-    text += piece
-    if (text.includes('"n1"')) break
-  }
-  return text
+  return states.text()
 }
 
 it.live("`sealog ui` serves the state of the cluster at the address in its first line", () =>

@@ -5,7 +5,6 @@ import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Logger from "effect/Logger"
-import * as Stream from "effect/Stream"
 import * as SocketServer from "effect/socket/SocketServer"
 import { encryptEverything, runProcedure } from "../../../src/client.ts"
 import { CapabilityCheckFailed } from "../../../src/domain/capability/Errors.ts"
@@ -100,9 +99,8 @@ const sealog = (line: string, given?: CommandInProcess.Given) =>
   })
 
 const page = Effect.fnUntraced(function* ({ client }: Node) {
-  const { runs, start } = yield* UiEncryption.make(client)
-  yield* start
-  const states = yield* Stream.runCollect(Stream.takeUntil(runs, ({ result }) => !!result))
+  const states: Array<UiEncryption.Run> = []
+  yield* UiEncryption.run(client, "encryption", (run) => states.push(run))
   // The page drops the warnings of the room at its end, so this takes them from an earlier state.
   const { result } = states.at(-1)!
   if (!result!.isClean) return yield* Effect.fail({ message: result!.notes[0]! })
@@ -111,7 +109,7 @@ const page = Effect.fnUntraced(function* ({ client }: Node) {
 
 const press = (action: UiActions.Action) =>
   Effect.fnUntraced(function* ({ client }: Node) {
-    const { text } = yield* UiActions.run(client, yield* UiEncryption.make(client), action)
+    const { text } = yield* UiActions.run(client, () => Effect.void, action)
     return text.split("Warning: ").slice(1)
   })
 

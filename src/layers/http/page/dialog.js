@@ -97,5 +97,11 @@ export const proposal = (text, plan, className = "") => {
   return button
 }
 
+/** Withdraws the proposal, which was made for another cluster. */
+export const withdraw = () => {
+  current = undefined
+  dialog.close()
+}
+
 at("dialog-close").addEventListener("click", () => dialog.close())
 dialog.addEventListener("close", () => focusAgain(opener.id, opener.section))

@@ -28,6 +28,24 @@ export const withCode = (text) =>
       index % 2 === 0 ? document.createTextNode(part) : made("code", { text: part })
     )
 
+/**
+ * Assigns only a changed text, because a screen reader announces each assignment.
+ *
+ * @param {string} id @param {string} text
+ */
+export const setText = (id, text) => {
+  if (at(id).textContent !== text) at(id).textContent = text
+}
+
+/** @param {number} millis */
+export const agoOf = (millis) => {
+  const seconds = Math.max(0, Math.round(millis / 1_000))
+  if (seconds < 120) return `${seconds} s ago`
+  return seconds < 7_200
+    ? `${Math.floor(seconds / 60)} min ago`
+    : `${Math.floor(seconds / 3_600)} h ago`
+}
+
 /** @param {string} id */
 const buttonOf = (id) =>
   /** @type {HTMLElement | null} */ (document.querySelector(`[data-id="${CSS.escape(id)}"]`))

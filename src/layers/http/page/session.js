@@ -6,6 +6,8 @@
  */
 
 const name = "sealog"
+/** The server answers at once, except before its first poll of the cluster has ended. */
+const answerMillisMax = 15_000
 
 /** @param {string} path @param {RequestInit} [init] */
 const ask = (path, init = {}) => {
@@ -16,6 +18,9 @@ const ask = (path, init = {}) => {
 /** @param {string} path @param {object} body */
 export const post = (path, body) => ask(path, { method: "POST", body: JSON.stringify(body) })
 
+/** Why the server has refused the token in the page's URL. @type {string | undefined} */
+let tokenRefusal
+
 /**
  * Signs in with the token from the page's URL, and stores the secret that the server returns. If the server
  * rejects the token, the secret from an earlier sign-in is kept.
@@ -23,13 +28,25 @@ export const post = (path, body) => ask(path, { method: "POST", body: JSON.strin
 const begin = async () => {
   const [, token] = /^\/open\/(.+)$/.exec(location.pathname) ?? []
   if (token === undefined) return
-  const answer = await post("/open", { token })
-  if (answer.ok) localStorage.setItem(name, (await answer.json()).secret)
+  const { message, secret } = await (await post("/open", { token })).json()
+  if (secret !== undefined) localStorage.setItem(name, secret)
+  tokenRefusal = message
   history.replaceState(null, "", "/")
 }
 
-/** @param {string} path */
-export const get = async (path) => {
+/**
+ * Returns the server's state, or the reason why it refuses this browser.
+ *
+ * @param {number} since The time of the last sample that the page has.
+ * @returns {Promise<import("../ClusterWatch.ts").Reading | string>}
+ */
+export const read = async (since) => {
   await begin()
-  return ask(path)
+  const answer = await ask(`/state?since=${since}`, {
+    signal: AbortSignal.timeout(answerMillisMax)
+  })
+  const body = await answer.json()
+  if (!answer.ok) return tokenRefusal ?? body.message
+  tokenRefusal = undefined
+  return body
 }

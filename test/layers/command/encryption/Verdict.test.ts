@@ -2,8 +2,6 @@
 import { expect, it } from "@effect/vitest"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
-import * as Option from "effect/Option"
-import * as Stream from "effect/Stream"
 import * as RpcClientSocket from "../../../../src/layers/client/RpcClientSocket.ts"
 import * as UiEncryption from "../../../../src/layers/http/UiEncryption.ts"
 import { Audit } from "../../../../src/services/cleanup/Audit.ts"
@@ -11,10 +9,9 @@ import * as Process from "../../../support/ProcessSealog.ts"
 import { servedNode, serving } from "../../../support/ServedNode.ts"
 
 const resultOnPage = Effect.fnUntraced(function* (client: RpcClientSocket.Client) {
-  const { runs, start } = yield* UiEncryption.make(client)
-  yield* start
-  const last = yield* Stream.runHead(Stream.filter(runs, (run) => "result" in run))
-  return Option.getOrThrow(last).result
+  const runs: Array<UiEncryption.Run> = []
+  yield* UiEncryption.run(client, "encryption", (run) => runs.push(run))
+  return runs.at(-1)?.result
 })
 
 it.live.each([
