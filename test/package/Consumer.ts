@@ -73,6 +73,8 @@ export const describeCaught = (error: unknown): string => {
   if (error instanceof Error && Client.Failure.isRefused(error)) return error.message
   return Client.Failure.mayRepeatIdempotent(error) ? error.message : ""
 }
+// Without the option strict, a caught error is any.
+export const describeAny = (error: any): string => (Client.Failure.isOpen(error) ? error._tag : error.message)
 export const leaderOf = (error: Client.NotLeader | Client.KeyEmpty | Error) =>
   Client.Failure.mayRepeat(error) ? Number(error.leader) : undefined
 // @ts-expect-error a result is bytes
