@@ -5,11 +5,14 @@
  * Proof: `test/layers/command/DatabaseTls.test.ts`, `test/e2e/DatabaseUrls.test.ts`.
  */
 import { createPrivateKey, X509Certificate } from "node:crypto"
-import { readFile, stat } from "node:fs/promises"
+import { createReadStream } from "node:fs"
+import { stat } from "node:fs/promises"
+import { buffer } from "node:stream/consumers"
 import { type ConnectionOptions, createSecureContext, type SecureContext } from "node:tls"
 import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"
 import type * as Scope from "effect/Scope"
+import * as TextLines from "../../domain/bytes/TextLines.ts"
 import type { Tls } from "../../domain/database-log/DatabaseUrl.ts"
 import * as SecretFile from "../encryption/SecretFile.ts"
 import * as LatestAnswer from "../runtime/LatestAnswer.ts"
@@ -83,21 +86,27 @@ const readerOf = Effect.fnUntraced(function* (
   if (path === undefined) return Effect.undefined
   const piped = yield* Effect.promise(() =>
     stat(path)
-      .then((status) => (status.isFile() ? undefined : readFile(path)))
+      .then((status) =>
+        status.isFile() ? undefined : buffer(createReadStream(path, { end: bytesMax }))
+      )
       // The read below reports the problem.
       .catch(() => undefined)
   )
-  if (piped !== undefined) return Effect.succeed(piped)
+  if (piped !== undefined)
+    return Effect.mapError(Effect.fromResult(utf8Of(piped)), ({ reason }) => cures[reason])
   // This can touch the mount synchronously, so it must not run at a renewal.
   const name = PathText.of(path)
-  return Effect.mapBoth(SecretFile.read(path, bytesMax, copyOf, { isPublic: true }), {
+  return Effect.mapBoth(SecretFile.read(path, bytesMax, utf8Of, { isPublic: true }), {
     onSuccess: ({ value }) => value,
     onFailure: ({ reason }) => `${name}: ${cures[reason]}`
   })
 })
 
-const copyOf = (bytes: Buffer): Result.Result<Buffer, SecretFile.Unusable<"tooLarge">> =>
-  bytes.length > bytesMax ? Result.fail({ reason: "tooLarge" }) : Result.succeed(Buffer.from(bytes))
+/** OpenSSL reads no UTF-16. It skips the text around a PEM block, which can be in any encoding. */
+const utf8Of = (bytes: Buffer): Result.Result<Buffer, { readonly reason: "tooLarge" }> =>
+  bytes.length > bytesMax
+    ? Result.fail({ reason: "tooLarge" })
+    : Result.succeed(Buffer.from(Result.getOrElse(TextLines.decode(bytes), () => bytes.toString())))
 
 const contextOf = ([ca, cert, key]: Files, tls: Tls): Effect.Effect<SecureContext, string> =>
   Effect.try({

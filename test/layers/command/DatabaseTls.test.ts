@@ -103,3 +103,23 @@ it.effect("a key from a pipe is read once", () =>
     expect(lines.all).toEqual([])
   })
 )
+
+it.effect("a pipe has the size limit of a file", () =>
+  Effect.gen(function* () {
+    const { authorityFile, make } = yield* setUp
+    rmSync(authorityFile)
+    execFileSync("mkfifo", [authorityFile])
+    const content = Buffer.alloc(3 * 1024 * 1024)
+    yield* Effect.forkChild(Effect.tryPromise(() => promises.writeFile(authorityFile, content)))
+    expect((yield* Effect.flip(make)).message).toContain("too large")
+  })
+)
+
+it.effect("the files may be in UTF-16", () =>
+  Effect.gen(function* () {
+    const { authorityFile, certificateFile, keyFile, make } = yield* setUp
+    for (const path of [authorityFile, certificateFile, keyFile])
+      writeFileSync(path, `\ufeff${readFileSync(path)}`.replaceAll("\n", "\r\n"), "utf16le")
+    expect(yield* Effect.isSuccess(make)).toBe(true)
+  })
+)
