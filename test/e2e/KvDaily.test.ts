@@ -100,3 +100,21 @@ it.live("`kv range` lists every key, unless it is given a limit or a continuatio
     expect(page.stderr).toContain("more keys remain")
   })
 )
+
+it.live("`kv import < FILE` writes nothing if the last row gives a key a second value", () =>
+  Effect.gen(function* () {
+    const at = ["--endpoint", (yield* servedNode).address]
+    const file = join(yield* Process.temporaryDirectory, "pairs.csv")
+    const rows = Array.from({ length: 3_000 }, (_, row) => `k${row},${"v".repeat(100)}\n`).join("")
+    const wrapper = ["sh", "-c", 'exec "$@" <"$0"', file]
+    const load = Effect.flatMap(
+      Process.start(["kv", "import", "--format", "csv", ...at], { wrapper }),
+      ({ end }) => end
+    )
+    writeFileSync(file, `key,value\n${rows}k0,other`)
+    assertRefused(yield* load, /line 3002 .* line 2 has the same key/)
+    expect(yield* succeed("kv", "range", "--count", ...at)).toBe("0\n")
+    writeFileSync(file, `key,value\n${rows}`)
+    expect((yield* load).stdout).toMatch(/^imported 3000 pairs/)
+  })
+)

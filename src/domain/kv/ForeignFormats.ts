@@ -16,11 +16,15 @@ import type { ExportedEntry } from "./ExportFormat.ts"
 import { Base64, Text } from "./JsonBytes.ts"
 import { JsonPartReader, type Part } from "./JsonParts.ts"
 import * as JsonSource from "./JsonSource.ts"
+import { RepeatedKeys } from "./RepeatedKeys.ts"
 
 type Read<A> = Result.Result<A, KeyValueLineInvalid | TextUnreadable>
 type Entries = Read<ReadonlyArray<ExportedEntry>>
 
-/** A mutable reader for one input, which may arrive in pieces of any size. Do not use it after a failure. */
+/**
+ * A mutable reader for one input, which may arrive in pieces of any size. It returns each key once. Do not
+ * use it after a failure.
+ */
 export interface Reader {
   readonly push: (piece: Uint8Array) => Entries
   readonly end: () => Entries
@@ -47,7 +51,8 @@ interface Place {
 const refuse = (place: Place, reason: string): Read<never> =>
   Result.fail(new KeyValueLineInvalid({ ...place, reason }))
 const topOf = (format: Place["format"]): Place => ({ format, line: 1, path: "top level" })
-const adviceOf = (tool: Tool): string => `pass the unchanged output of one \`${commands[tool]}\``
+const adviceOf = (tool: Tool): string =>
+  `pass the unchanged output of one \`${commands[tool]}\`${tool === "vault" ? ", or one JSON object without nested objects or lists" : ""}`
 const syntaxOf =
   (format: Tool) =>
   (line: number, reason: string): KeyValueLineInvalid =>
@@ -61,6 +66,17 @@ const syntaxOf =
 function checkSize(place: Place, entry: ExportedEntry): Read<ExportedEntry> {
   const refusal = Command.putRefusalOf(entry)
   return refusal === undefined ? Result.succeed(entry) : refuse(place, refusal.message)
+}
+
+/** Returns a function that appends an entry to `entries`, unless it is a mere repeat. */
+function appenderOf(entries: Array<ExportedEntry>, nameOf: (position: number) => string) {
+  const keys = new RepeatedKeys({ nameOf })
+  return (entry: ExportedEntry, position: number, placeOf: () => Place): Read<void> => {
+    const isNew = keys.add(entry, position)
+    if (Result.isFailure(isNew)) return refuse(placeOf(), isNew.failure)
+    if (isNew.success) entries.push(entry)
+    return Result.void
+  }
 }
 
 const noBytes: Uint8Array = new Uint8Array(0)
@@ -97,6 +113,7 @@ const valuelessEntriesMax = 100_000
 export function etcd(): Reader {
   const parts = new JsonPartReader({ list: /[{,]"kvs":\[$/, invalid: syntaxOf("etcd") })
   const entries: Array<ExportedEntry> = []
+  const append = appenderOf(entries, (number) => `entry ${number}`)
   let count = 0
   let leasedCount = 0
   let hasValue = false
@@ -116,9 +133,10 @@ export function etcd(): Reader {
     const { key, lease = 0, value = noBytes } = fields.success
     hasValue ||= value.length > 0
     if (!hasValue && count > valuelessEntriesMax) return noValues()
-    return Result.map(checkSize(place, { key, value }), (entry) => {
-      if (lease === 0) entries.push(entry)
-      else leasedCount += 1
+    return Result.flatMap(checkSize(place, { key, value }), (entry) => {
+      if (lease === 0) return append(entry, count, () => place)
+      leasedCount += 1
+      return Result.void
     })
   }
   const finish = ({ content }: Part): Entries => {
@@ -146,6 +164,7 @@ const decodeConsulEntry = Schema.decodeUnknownResult(
 export function consul(): Reader {
   const parts = new JsonPartReader({ list: /^\[$/, invalid: syntaxOf("consul") })
   const entries: Array<ExportedEntry> = []
+  const append = appenderOf(entries, (number) => `entry ${number}`)
   let count = 0
   let flaggedCount = 0
   const add = ({ content, line }: Part): Read<void> => {
@@ -158,9 +177,8 @@ export function consul(): Reader {
       )
     const { flags, key, value } = fields.success
     if (flags !== 0) flaggedCount += 1
-    return Result.map(
-      checkSize(place, { key: Buffer.from(key), value }),
-      (entry) => void entries.push(entry)
+    return Result.flatMap(checkSize(place, { key: Buffer.from(key), value }), (entry) =>
+      append(entry, count, () => place)
     )
   }
   const finish = ({ content }: Part): Entries =>
@@ -196,26 +214,49 @@ const hasDeletionTime = Schema.is(
   Schema.Struct({ metadata: Schema.Struct({ deletion_time: Schema.NonEmptyString }) })
 )
 
+/** A secret alone. Nested fields are not accepted here, because they would let in the output of other tools. */
+const isFlat = Schema.is(
+  Schema.Record(
+    Schema.String,
+    Schema.Union([Schema.String, Schema.Number, Schema.Boolean, Schema.Null])
+  )
+)
+
 /** Each field of the secret becomes a key. Vault's output lacks the secret's path, so `prefix` can add it. */
 export function vault(prefix: string): Reader {
   const parts = new JsonPartReader({ invalid: syntaxOf("vault") })
   let isExpiring = false
-  const entryOf = ([name, source]: readonly [string, string], at: number): Read<ExportedEntry> => {
-    const place: Place = { format: "vault", line: 1, path: `field ${at + 1} of the secret` }
-    if (source === "null") return refuse(place, 'null is ambiguous; write "", or remove the field')
-    return textEntryOf(place, {
-      key: prefix + name,
-      value: source.startsWith('"') ? JSON.parse(source) : JsonSource.compact(source)
-    })
+  const entriesOf = (text: string, secret: string): Entries => {
+    const start = text.indexOf(secret)
+    const lineAt = (offset: number): number => JsonSource.lineAt(text, start + offset)
+    const fields = [...JsonSource.fieldsOf(secret)]
+    const entries: Array<ExportedEntry> = []
+    const append = appenderOf(entries, (at) => `field ${at + 1} in line ${lineAt(fields[at]![2])}`)
+    for (const [at, [name, source, offset]] of fields.entries()) {
+      const placeOf = (): Place => ({
+        format: "vault",
+        line: lineAt(offset),
+        path: `field ${at + 1} of the secret`
+      })
+      if (source === "null")
+        return refuse(placeOf(), 'null is ambiguous; write "", or remove the field')
+      const value = source.startsWith('"') ? JSON.parse(source) : JsonSource.compact(source)
+      const entry = textEntryOf(prefix + name, value)
+      if (Result.isFailure(entry)) return refuse(placeOf(), entry.failure)
+      const result = append(entry.success, at, placeOf)
+      if (Result.isFailure(result)) return Result.fail(result.failure)
+    }
+    return Result.succeed(entries)
   }
   const finish = ({ content, text }: Part): Entries => {
+    if (isFlat(content)) return entriesOf(text, text)
     if (!isVaultResponse(content)) return refuse(topOf("vault"), adviceOf("vault"))
     isExpiring = isVersioned(content.data) && hasDeletionTime(content.data)
     const data = JsonSource.ofField(text, "data")!
     const secret = isVersioned(content.data) ? JsonSource.ofField(data, "data")! : data
     return secret === "null"
       ? refuse(topOf("vault"), "this version of the secret is deleted; pass -version to Vault")
-      : collect(JsonSource.fieldsOf(secret), entryOf)
+      : entriesOf(text, secret)
   }
   return {
     push: (piece) =>
@@ -235,26 +276,12 @@ export function vault(prefix: string): Reader {
   }
 }
 
-const textEntryOf = (
-  place: Place,
-  { key, value }: { readonly key: string; readonly value: string }
-): Read<ExportedEntry> =>
-  key.isWellFormed() && value.isWellFormed()
-    ? checkSize(place, { key: Buffer.from(key), value: Buffer.from(value) })
-    : refuse(place, "expected well-formed Unicode text")
-
-/** Converts the items, and stops at the first failure. */
-function collect<A>(
-  items: Iterable<A>,
-  entryOf: (item: A, at: number) => Read<ExportedEntry>
-): Entries {
-  const entries: Array<ExportedEntry> = []
-  for (const item of items) {
-    const entry = entryOf(item, entries.length)
-    if (Result.isFailure(entry)) return Result.fail(entry.failure)
-    entries.push(entry.success)
-  }
-  return Result.succeed(entries)
+function textEntryOf(key: string, value: string): Result.Result<ExportedEntry, string> {
+  if (!key.isWellFormed() || !value.isWellFormed())
+    return Result.fail("expected well-formed Unicode text")
+  const entry = { key: Buffer.from(key), value: Buffer.from(value) }
+  const refusal = Command.putRefusalOf(entry)
+  return refusal === undefined ? Result.succeed(entry) : Result.fail(refusal.message)
 }
 
 const envBytesMax = 2 * Limits.mebibyte
@@ -263,7 +290,7 @@ const escapes: Readonly<Record<string, string>> = { n: "\n", r: "\r", '"': '"', 
 
 const listedLinesMax = 20
 
-/** Each variable becomes a key, with `prefix` before its name. */
+/** Each variable becomes a key, with `prefix` before its name. The last line of a name wins. */
 export function env(prefix: string): Reader {
   const pieces: Array<Uint8Array> = []
   let length = 0
@@ -287,7 +314,16 @@ export function env(prefix: string): Reader {
       quote === '"'
         ? value.replace(/\\(.)/gs, (pair, character: string) => escapes[character] ?? pair)
         : value
-    return textEntryOf(place, { key: prefix + name, value: text })
+    return Result.orElse(textEntryOf(prefix + name, text), (reason) => refuse(place, reason))
+  }
+  const entriesOf = (text: string): Entries => {
+    const entries = new Map<string, ExportedEntry>()
+    for (const assignment of EnvFile.parse(text, { escapesQuotes: true })) {
+      const entry = entryOf(assignment)
+      if (Result.isFailure(entry)) return Result.fail(entry.failure)
+      entries.set(assignment.name, entry.success)
+    }
+    return Result.succeed([...entries.values()])
   }
   return {
     push: (piece) => {
@@ -298,10 +334,7 @@ export function env(prefix: string): Reader {
       length += piece.length
       return Result.succeed([])
     },
-    end: () =>
-      Result.flatMap(TextLines.decode(Buffer.concat(pieces)), (text) =>
-        collect(EnvFile.parse(text, { escapesQuotes: true }), entryOf)
-      ),
+    end: () => Result.flatMap(TextLines.decode(Buffer.concat(pieces)), entriesOf),
     warning: () =>
       [
         referenceCount > 0 &&

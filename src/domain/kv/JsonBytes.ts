@@ -45,11 +45,12 @@ const issuesOf = SchemaIssue.makeFormatterStandardSchemaV1()
 
 /** Describes the first schema error: the path of the invalid field, and what that field should contain. */
 export function problemOf(issue: SchemaIssue.Issue): {
+  readonly steps: ReadonlyArray<string>
   readonly path: string
   readonly reason: string | undefined
 } {
   const [first] = issuesOf(issue).issues
   const steps = (first?.path ?? []).map((step) => String(step))
   const path = steps.map((step) => (/^\d+$/.test(step) ? `[${step}]` : `.${step}`)).join("")
-  return { path: path.replace(/^\./, "") || "top level", reason: first?.message }
+  return { steps, path: path.replace(/^\./, "") || "top level", reason: first?.message }
 }

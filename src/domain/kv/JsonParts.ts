@@ -9,6 +9,7 @@ import { TextUnreadable } from "../bytes/Errors.ts"
 import { Utf8Converter } from "../bytes/TextLines.ts"
 import * as Limits from "../Limits.ts"
 import type { KeyValueLineInvalid } from "./Errors.ts"
+import * as JsonSource from "./JsonSource.ts"
 
 export interface Part {
   /** The line on which the part begins, counted from 1. */
@@ -139,7 +140,11 @@ export class JsonPartReader {
     // The parser's own message would quote the input, which might hold a secret.
     return Result.try({
       try: (): Part => ({ line, text, content: JSON.parse(text) }),
-      catch: () => this.options.invalid(line, notJson)
+      catch: () =>
+        this.options.invalid(
+          line - 1 + JsonSource.lineAt(text, JsonSource.syntaxErrorAt(text)),
+          notJson
+        )
     })
   }
 

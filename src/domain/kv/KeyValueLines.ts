@@ -3,13 +3,13 @@
  *
  * Shape: `{"key":text,"value":text}`. The fields `keyBase64` and `valueBase64` hold arbitrary bytes. A line
  * can have both the text and the base64 form if they agree. Revision fields are ignored, so the output of
- * `kv range --json` is valid input. Any other field is rejected, because ignoring it could lose a value.
- * The exceptions are `expiresAt`, which is kept, and `lease`, whose key is skipped.
+ * `kv range --json` is valid input. `expiresAt` is kept, and a key with a `lease` is skipped. Any other
+ * field is left out, unless it looks like a lifetime.
  *
  * A value that is a number, a boolean, an object or a list is stored as its JSON text, exactly as written.
  * `null` is rejected, because it could mean the text "null", an empty value or a missing key.
  *
- * An error includes the line number, but never the line's content. Memory use is bounded by one line.
+ * An error includes the line number, but never the line's content.
  * Proof: `KeyValueLines.test.ts`.
  */
 import * as Predicate from "effect/Predicate"
@@ -25,6 +25,8 @@ import * as ExportFormat from "./ExportFormat.ts"
 import * as ForeignFormats from "./ForeignFormats.ts"
 import * as JsonBytes from "./JsonBytes.ts"
 import * as JsonSource from "./JsonSource.ts"
+import { RepeatedKeys } from "./RepeatedKeys.ts"
+import * as SkippedFields from "./SkippedFields.ts"
 
 /**
  * The size limit of a line. It leaves room for the worst case: the largest value given twice, once in base64
@@ -55,7 +57,7 @@ const LineSchema = Schema.Struct({
 )
 
 const decodeJson = Schema.decodeUnknownResult(Schema.fromJsonString(Schema.Unknown))
-const decode = Schema.decodeUnknownResult(LineSchema, { onExcessProperty: "error" })
+const decode = Schema.decodeUnknownResult(LineSchema)
 
 type Refusal = KeyValueLineInvalid | TextUnreadable
 type Entries = Result.Result<ReadonlyArray<ExportFormat.ExportedEntry>, Refusal>
@@ -66,7 +68,13 @@ type Entries = Result.Result<ReadonlyArray<ExportFormat.ExportedEntry>, Refusal>
  */
 export class KeyValueReader {
   private readonly lines = new SavedTextReader({ lineBytesMax })
+  private readonly keys = new RepeatedKeys()
   private skippedCount = 0
+  readonly skippedFields = new Set<string>()
+
+  warning(): string | undefined {
+    return SkippedFields.warningOf("fields", this.skippedFields)
+  }
 
   leasedCount(): number {
     return this.skippedCount
@@ -91,10 +99,19 @@ export class KeyValueReader {
       if (Result.isFailure(line)) return Result.fail(line.failure)
       if (line.success === undefined) return Result.succeed(entries)
       if (line.success.text.trim() === "") continue
-      const entry = entryOf(line.success)
+      const entry = entryOf(line.success, this.skippedFields)
       if (Result.isFailure(entry)) return Result.fail(entry.failure)
-      if (entry.success.isLeased) this.skippedCount += 1
-      else entries.push(entry.success)
+      if (entry.success.isLeased) {
+        this.skippedCount += 1
+        continue
+      }
+      const { number } = line.success
+      const isNew = this.keys.add(entry.success, number)
+      if (Result.isFailure(isNew))
+        return Result.fail(
+          new KeyValueLineInvalid({ line: number, path: "key", reason: isNew.failure })
+        )
+      if (isNew.success) entries.push(entry.success)
     }
   }
 }
@@ -103,8 +120,7 @@ export class KeyValueReader {
 const toolFields = [
   ["kvs", "etcd"],
   ["mod_revision", "etcd"],
-  ["flags", "consul"],
-  ["request_id", "vault"]
+  ["flags", "consul"]
 ] as const
 
 const adviceFor = (tool: keyof typeof ForeignFormats.commands): string =>
@@ -118,17 +134,26 @@ function hintOf(text: string): string {
   const line = text.trim()
   if (/}\r[^\n]/.test(line))
     return "lines end in CR alone; save the file with LF or CR LF line endings"
-  if (line === "{") return `write each object on one line; ${adviceFor("vault")}`
+  if (line === "{") return "write each object on one line"
   if (/^(export )?\w+=/.test(line)) return "for a .env file, pass --format env"
   if (!line.startsWith("{")) return "remove comments and any other text that is not an object"
   if (line.endsWith(",")) return "remove the comma at the end of the line"
   return "look for a missing quote or bracket, an extra comma, NaN or Infinity"
 }
 
-function entryOf({
-  number,
-  text
-}: Line): Result.Result<
+/** Whether the line has two keys or two values, of which `JSON.parse` keeps only the last. */
+function hasTwoPairs(text: string): boolean {
+  if (!/"(key|value)(Base64)?".*"\1\2"/s.test(text)) return false
+  const names = [...JsonSource.fieldsOf(text)].map(([name]) => name).filter(isKnown)
+  return new Set(names).size < names.length
+}
+
+const isKnown = (name: string): boolean => Object.hasOwn(LineSchema.fields, name)
+
+function entryOf(
+  { number, text }: Line,
+  skippedFields: Set<string>
+): Result.Result<
   ExportFormat.ExportedEntry & { readonly isLeased?: boolean },
   KeyValueLineInvalid
 > {
@@ -166,10 +191,18 @@ function entryOf({
     const { path, reason } = JsonBytes.problemOf(fields.failure.issue)
     return refuse(path, reason ?? "not a key and a value")
   }
+  if (hasTwoPairs(text)) return refuse("top level", "a field occurs twice; write one pair per line")
+  const object = content.success as Record<string, unknown>
+  for (const name in object) {
+    if (isKnown(name)) continue
+    if (object[name] !== null && object[name] !== "" && SkippedFields.isLifetime(name))
+      return refuse(name, SkippedFields.lifetimeRefusal)
+    SkippedFields.add(skippedFields, name)
+  }
   const { expiresAt, key, keyBase64, lease, value, valueBase64 } = fields.success
   const entry = {
-    key: JsonBytes.bytesOf(key, keyBase64),
-    value: JsonBytes.bytesOf(value, valueBase64),
+    key: keyBase64 ?? Buffer.from(key!),
+    value: valueBase64 ?? Buffer.from(value!),
     ...(expiresAt !== undefined && { expiresAt }),
     ...(lease !== undefined && { isLeased: true })
   }

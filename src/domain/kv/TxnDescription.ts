@@ -1,8 +1,8 @@
 /**
  * The JSON form of a transaction, which is the input of `kv txn` (SPEC §7). People and scripts write it.
  *
- * Parsing is strict: unknown, conflicting and missing fields are rejected. An error includes the path of the
- * invalid field, but never quotes a key or value. Proof: `TxnDescription.test.ts`.
+ * Parsing is strict: unknown, conflicting and missing fields are rejected. An error includes the line and the
+ * path of the field, but never quotes a key or value. Proof: `TxnDescription.test.ts`.
  *
  * Shape: `{"compare":[…],"then":[…],"else":[…]}`; each list is optional.
  * - A compare is a key and one of `"exists":true|false`, `"revision":{OPERATOR:number}`,
@@ -14,7 +14,6 @@
  */
 import * as Result from "effect/Result"
 import * as Schema from "effect/Schema"
-import type * as SchemaIssue from "effect/SchemaIssue"
 import { LeaseId, Revision } from "../Ids.ts"
 import type { StoredValue } from "../machine/ValueStore.ts"
 import { TxnDescriptionInvalid } from "./Errors.ts"
@@ -106,16 +105,21 @@ const decode = Schema.decodeUnknownResult(Description, { onExcessProperty: "erro
  * Parses the JSON form of a transaction. Size limits are checked later, when the transaction is submitted.
  */
 export function parse(json: string): Result.Result<Txn, TxnDescriptionInvalid> {
+  const refuse = (offset: number, path: string, reason: string) =>
+    Result.fail(new TxnDescriptionInvalid({ line: JsonSource.lineAt(json, offset), path, reason }))
+  if (json.trim() === "") return refuse(0, "syntax", "the input is empty")
   const content = decodeJson(json)
   if (Result.isFailure(content)) {
-    const reason = json.trim() === "" ? "the input is empty" : "not JSON"
-    return Result.fail(new TxnDescriptionInvalid({ path: "syntax", reason }))
+    const reason = "not JSON; check the commas, quotes and brackets here and in the line before"
+    return refuse(JsonSource.syntaxErrorAt(json), "syntax", reason)
   }
+  const repeatAt = JsonSource.repeatedFieldAt(json)
+  if (repeatAt !== undefined)
+    return refuse(repeatAt, "syntax", "an object has the same field twice")
   const description = decode(content.success)
-  if (Result.isFailure(description)) return Result.fail(errorOf(description.failure.issue))
-  if (JsonSource.hasRepeatedField(json)) {
-    const reason = "an object has the same field twice"
-    return Result.fail(new TxnDescriptionInvalid({ path: "syntax", reason }))
+  if (Result.isFailure(description)) {
+    const { path, reason, steps } = JsonBytes.problemOf(description.failure.issue)
+    return refuse(JsonSource.offsetOf(json, steps), path, reason ?? "not a transaction")
   }
   return Result.succeed(txnOf(description.success))
 }
@@ -154,11 +158,6 @@ export const resultOf = <Found, Described extends object>(
     case "NotFound":
       return { get: { found: false as const } }
   }
-}
-
-function errorOf(issue: SchemaIssue.Issue): TxnDescriptionInvalid {
-  const { path, reason = "not a transaction" } = JsonBytes.problemOf(issue)
-  return new TxnDescriptionInvalid({ path, reason })
 }
 
 function compareOf(description: typeof DescribedCompare.Type): Compare {

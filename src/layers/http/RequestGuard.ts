@@ -144,7 +144,7 @@ function checkJson(body: Uint8Array, isTxn: boolean): Effect.Effect<void, KvHttp
     return KvHttpApi.invalid(`the body is nested more than ${depthMax} deep; send a value as text`)
   }
   if (itemCount <= itemsMax) {
-    return JsonSource.hasRepeatedField(new TextDecoder().decode(body))
+    return JsonSource.repeatedFieldAt(new TextDecoder().decode(body)) !== undefined
       ? KvHttpApi.invalid("an object in the body has the same field twice")
       : Effect.void
   }

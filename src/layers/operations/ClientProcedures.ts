@@ -126,9 +126,9 @@ export interface ImportOptions {
    * The format of the input:
    * - `export` (default): the output of `sealog kv export`.
    * - `jsonl`: one `{"key":…,"value":…}` per line.
-   * - `csv`: a table with the column names in its first row.
+   * - `csv`: a table with a header row.
    * - `etcd`, `consul`, `vault`: the output of `etcdctl get -w json`, `consul kv export` or
-   *   `vault kv get -format=json`.
+   *   `vault kv get -format=json`. `vault` also takes a flat JSON object of names and values.
    * - `env`: a `.env` file.
    */
   readonly format?: "export" | "jsonl" | "csv" | "etcd" | "consul" | "vault" | "env" | undefined
@@ -140,7 +140,8 @@ export interface ImportOptions {
 
 /**
  * Imports keys and values in batches, like `sealog kv import`. It works on the `KvStore` of a client or of an
- * embedded node. A failed import is not rolled back, but it is safe to run again.
+ * embedded node. A failed import is not rolled back, but it is safe to run again. It fails if a key has two
+ * different values, except in the format `env`.
  *
  * An outage ends the import with `ImportStopped`, which no predicate of `Failure` matches. To tell an outage
  * from bad input, pass its `cause` to `Failure.mayRepeatIdempotent`.

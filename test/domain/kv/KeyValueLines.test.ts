@@ -23,9 +23,9 @@ describe("imported JSON lines of keys and values", () => {
       '{"value":"1","key":"a"}',
       "",
       '{"keyBase64":"/wA=","valueBase64":""}',
-      '{"key":"a","value":"\\u0000\\ufffd"}'
+      '{"key":"c","value":"\\u0000\\ufffd"}'
     ]
-    const expected = ["62 5ac3bc72696368", "61 31", "ff00 ", "61 00efbfbd"]
+    const expected = ["62 5ac3bc72696368", "61 31", "ff00 ", "63 00efbfbd"]
     for (const text of [lines.join("\n"), `${lines.join("\n")}\n`, lines.join("\r\n")]) {
       expect(hexOf(Result.getOrThrow(read(text)))).toEqual(expected)
       const utf16 = Buffer.from(`\u{feff}${text}`, "utf16le")
@@ -54,8 +54,7 @@ describe("imported JSON lines of keys and values", () => {
   ])("keep a value that is not a JSON string as its exact JSON text: %s", (value) => {
     for (const line of [
       `{"key":"value\\":","value":${value}}`,
-      ` { "valu\\u0065" : ${value} , "revision": {"value": 1}, "key": "a" } `,
-      `{"value":0,"key":"a","value":${value}}`
+      ` { "valu\\u0065" : ${value} , "revision": {"value": 1}, "key": "a" } `
     ]) {
       expect(`${Buffer.from(Result.getOrThrow(read(line))[0]!.value)}`).toBe(value)
     }
@@ -77,6 +76,12 @@ describe("imported JSON lines of keys and values", () => {
       [`{"key":"a","valueBase64":"${secret}!"}`, "(valueBase64): "],
       [`{"key":"a","value":"${secret}","lease":1}`, "(lease): "],
       [`{"key":"a","value":"${secret}\\ud83d"}`, "(value): Expected well-formed Unicode text"],
+      [`{"key":"a","value":"${secret}"}`, "(key): line 1 has the same key"],
+      [`{"key":"b","value":"${secret}","value":""}`, "(top level): a field occurs twice"],
+      [
+        `{"key":"b","value":"${secret}","ttlSeconds":5}`,
+        "(ttlSeconds): this looks like a lifetime"
+      ],
       [`{"key":"","value":"${secret}"}`, "(size): the key is empty"],
       [
         '{"format":"sealog-kv-export","version":1}',
@@ -90,6 +95,13 @@ describe("imported JSON lines of keys and values", () => {
     }
     const latin1 = Buffer.from('{"key":"a","value":"Zürich"}\n', "latin1")
     expect(failureOf(read(latin1))).toMatchObject({ line: 1, reason: "notUtf8" })
+  })
+
+  it("may have extra fields, which are named in a warning", () => {
+    const reader = new KeyValueReader()
+    const line = '{"id":1,"key":"a","value":"1","ttl":null,"request_id":"s3cret"}\n'
+    expect(hexOf(Result.getOrThrow(reader.push(Buffer.from(line + line))))).toEqual(["61 31"])
+    expect(reader.warning()).toBe('these fields were not imported: "id", "ttl", "request_id"')
   })
 
   it("may hold a value of the maximum size, even if JSON escapes every byte", () => {

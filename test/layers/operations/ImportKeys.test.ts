@@ -53,6 +53,23 @@ describe("importKeys", () => {
       }).pipe(Effect.provide(quietNode()))
   )
 
+  it.effect(
+    "fails if a key has two values: a file writes nothing, and a stream keeps the first",
+    () =>
+      Effect.gen(function* () {
+        const [head, tail] = [linesOf(3_000), '{"key":"k1","value":"s3cret"}\n']
+        const messageOf = (from: ImportOptions["from"]) =>
+          Effect.map(Effect.flip(runProcedure(importKeys({ from, format: "jsonl" }))), String)
+        const bothLines = /line 3001 .* line 2 has the same key/
+        expect(yield* messageOf(yield* fileOf(head + tail))).toMatch(bothLines)
+        expect(yield* keyCount).toBe(0)
+        const message = yield* messageOf(Stream.make(Buffer.from(head), Buffer.from(tail)))
+        expect(message).toMatch(bothLines)
+        expect(message).not.toContain("s3cret")
+        expect(yield* Kv.getText("k1")).toBe("1")
+      }).pipe(Effect.provide(quietNode()))
+  )
+
   it.effect("replaces no key if `prefix` is empty, as an unset variable leaves it", () =>
     Effect.gen(function* () {
       yield* Kv.put("A", "0")
@@ -108,7 +125,12 @@ describe("importKeys", () => {
     Effect.gen(function* () {
       const run = yield* clientAt((yield* servedNode).address)
       const from = Stream.make(Buffer.from("id;value;note\na;1;x\nb;2;y"))
-      yield* run(runProcedure(importKeys({ from, format: "csv", csv: { keyColumn: "id" } })))
+      const procedure = importKeys({ from, format: "csv", csv: { keyColumn: "id" } })
+      expect(yield* run(runProcedure(procedure))).toEqual({
+        count: 2,
+        revision: 1,
+        skippedFields: ["note"]
+      })
       expect(yield* run(keyCount)).toBe(2)
     })
   )
