@@ -10,6 +10,15 @@ describe("ShellCommand", () => {
     )
   })
 
+  it("keeps a name or a value that begins with a dash from becoming a flag", () => {
+    expect(ShellCommand.withName("member add", "-n=[::1]:1")).toBe("member add -- '-n=[::1]:1'")
+    expect(ShellCommand.withName("member remove", "n-1")).toBe("member remove n-1")
+    expect(["-n", "n"].map((name) => ShellCommand.flag("--name", name))).toEqual([
+      "--name=-n",
+      "--name n"
+    ])
+  })
+
   it.each(["$(id)", "`id`", "a b", "it's", "a;b", "", "*", "~", "#", "a\\b", '"', "!x"])(
     "quotes the argument %j so that a shell reads it unchanged, as one word",
     (text) => {

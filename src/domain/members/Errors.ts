@@ -52,8 +52,8 @@ export class MemberNameTaken extends ReadableError.WithSchema<MemberNameTaken>()
   override get message() {
     const { difference, memberId, nodeName } = this
     return difference === "incarnation"
-      ? `the name ${nodeName} belongs to member ${memberId}, and the joining node does not have that member's data directory (was it wiped?). Run \`member remove ${nodeName}\` first, start the node again with --join, then add it as a new member`
-      : `the name ${nodeName} belongs to member ${memberId}, whose address is not the one that you passed. Pass the member's address, or replace the member: run \`member remove ${nodeName}\`, start the node with --join on an empty data directory, then add it`
+      ? `the name ${nodeName} belongs to member ${memberId}, and the joining node does not have that member's data directory (was it wiped?). Run \`${ShellCommand.withName("member remove", nodeName)}\` first, start the node again with --join, then add it as a new member`
+      : `the name ${nodeName} belongs to member ${memberId}, whose address is not the one that you passed. Pass the member's address, or replace the member: run \`${ShellCommand.withName("member remove", nodeName)}\`, start the node with --join on an empty data directory, then add it`
   }
 }
 
@@ -73,7 +73,7 @@ export class NodeNotIntroduced extends ReadableError.WithSchema<NodeNotIntroduce
   { nodeName: NodeName, address: Schema.String }
 ) {
   override get message() {
-    return `no node called ${this.nodeName} has asked to join the cluster; start it first with \`sealog serve --name ${this.nodeName} --join ADDRESS-OF-A-MEMBER --peer-listen ${ShellCommand.word(this.address)}\`, then add it again. A former member needs an empty data directory`
+    return `no node called ${this.nodeName} has asked to join the cluster; start it first with \`sealog serve ${ShellCommand.flag("--name", this.nodeName)} --join ADDRESS-OF-A-MEMBER --peer-listen ${ShellCommand.word(this.address)}\`, then add it again. A former member needs an empty data directory`
   }
 }
 
@@ -142,7 +142,7 @@ export class LearnerLagging extends ReadableError.WithSchema<LearnerLagging>()("
       : ""
     const next = this.isJoining
       ? "The leader promotes it once it has caught up; `member list` shows its progress"
-      : `Wait until \`member list\` shows that it has caught up, then run \`member promote ${this.nodeName}\``
+      : `Wait until \`member list\` shows that it has caught up, then run \`${ShellCommand.withName("member promote", this.nodeName)}\``
     return `${this.nodeName} is a learner and is ${this.lag} log entries behind (the limit is ${this.lagMax}), so it cannot become a voter yet${growth}. ${next}`
   }
 }
@@ -161,7 +161,7 @@ export class NotAVoter extends ReadableError.WithSchema<NotAVoter>()("NotAVoter"
   nodeName: NodeName
 }) {
   override get message() {
-    return `${this.nodeName} is a learner and cannot lead, because learners do not vote; run \`member promote ${this.nodeName}\` first`
+    return `${this.nodeName} is a learner and cannot lead, because learners do not vote; run \`${ShellCommand.withName("member promote", this.nodeName)}\` first`
   }
 }
 

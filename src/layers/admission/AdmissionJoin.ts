@@ -82,7 +82,7 @@ const make = Effect.fnUntraced(function* (options: Options) {
       }
       leader = answer.leader
       const argument = `${nodeName}=${Endpoint.format(address)}`
-      const addCommand = ShellCommand.of("sealog", "member", "add", argument)
+      const addCommand = ShellCommand.withName("sealog member add", argument)
       reportWaiting(
         `${Endpoint.format(leader ?? at)} received the request to join; to approve the request, run: ${addCommand}`
       )

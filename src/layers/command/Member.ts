@@ -122,7 +122,7 @@ const invite = Command.make(
     const { join, validMillis } = yield* client.inviteMember
     yield* Output.answer({
       json: { join, validMillis },
-      text: ShellCommand.of("--join", join)
+      text: ShellCommand.flag("--join", join)
     })
   }, Effect.scoped)
 ).pipe(
@@ -227,7 +227,7 @@ const replace = Command.make(
     )
     yield* Output.answer({
       json,
-      text: `start ${nodeName} on the new machine, in an empty directory, with its --peer-listen address and\n${ShellCommand.of("--join", json.join)}`
+      text: `start ${nodeName} on the new machine, in an empty directory, with its --peer-listen address and\n${ShellCommand.flag("--join", json.join)}`
     })
   }, Effect.scoped)
 ).pipe(Command.withDescription("Replace a dead member with another machine; safe to run again"))

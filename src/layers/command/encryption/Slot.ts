@@ -25,6 +25,7 @@ import { EncryptionNotBootstrapped, SlotRefused } from "../../../domain/encrypti
 import { type KeySlot, SlotName } from "../../../domain/encryption/KeySlot.ts"
 import * as RecoveryKey from "../../../domain/encryption/RecoveryKey.ts"
 import * as ZeroSlot from "../../../domain/encryption/ZeroSlot.ts"
+import * as ShellCommand from "../../../domain/ShellCommand.ts"
 import * as Idempotent from "../../client/Idempotent.ts"
 import type * as RpcClientSocket from "../../client/RpcClientSocket.ts"
 import * as ChangeKek from "../../operations/ChangeKek.ts"
@@ -153,7 +154,7 @@ class RecoveryKeyNotPrinted extends Output.OutputFailure {
     const problem = `the recovery key could not be written to stdout (${this.cause.message})`
     return this.addedName === undefined
       ? `${problem}, so no slot was added`
-      : `${problem}, so the key is lost. Its slot was added; run \`sealog encryption slot remove ${this.addedName}\`, and add a new key`
+      : `${problem}, so the key is lost. Its slot was added; run \`${ShellCommand.withName("sealog encryption slot remove", this.addedName)}\`, and add a new key`
   }
 }
 
