@@ -23,10 +23,14 @@ export const variables = new Set<string>()
  * becomes `SEALOG_PEER_LISTEN`.
  */
 export const variableOf = (flag: string): string => {
-  const name = `SEALOG_${flag.toUpperCase().replaceAll("-", "_")}`
+  const name = variableNameOf(flag)
   variables.add(name)
   return name
 }
+
+/** Like {@link variableOf}, for a flag that might have no variable. */
+export const variableNameOf = (flag: string): string =>
+  `SEALOG_${flag.toUpperCase().replaceAll("-", "_")}`
 
 /** The `--out` flag: the path of a file to create. Only the file's owner gets permission to read it. */
 export const newFile: Flag.Flag<string> = Flag.String("out").pipe(
@@ -50,8 +54,11 @@ export const toggle = (name: string, description: string): Flag.Flag<boolean> =>
   )
 
 /** Parses a duration such as `90d` into whole milliseconds. A number without a unit means seconds. */
-export const millisOf = (text: string): Option.Option<number> =>
-  Option.fromUndefinedOr(DurationText.millisOf(text) ?? DurationText.millisOf(`${text}s`))
+export function millisOf(typed: string): Option.Option<number> {
+  // `M` stays invalid, because it often means months.
+  const text = typed.trim().replace(/[SHD]$/, (unit) => unit.toLowerCase())
+  return Option.fromUndefinedOr(DurationText.millisOf(text) ?? DurationText.millisOf(`${text}s`))
+}
 
 export const durationExpected = (): string =>
   "Expected a number of seconds, or a duration such as 30s, 15m, 12h or 90d"

@@ -4,7 +4,9 @@ import { writeFileSync } from "node:fs"
 import { join } from "node:path"
 import { expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
+import { NodeName } from "../../../src/domain/Ids.ts"
 import * as WaiterKey from "../../../src/domain/lease/WaiterKey.ts"
+import { NotAVoter } from "../../../src/domain/members/Errors.ts"
 import * as CommandInProcess from "../../support/CommandInProcess.ts"
 import * as Manual from "../../support/Manual.ts"
 import { temporaryDirectory } from "../../support/ProcessSealog.ts"
@@ -126,5 +128,54 @@ it.live("an empty `--config` does not count as a lost setting, which would stop 
     const line = [...restore, "--data-dir", join(directory, "data"), "--config", ""]
     const { stderr } = yield* CommandInProcess.run(line)
     expect(stderr).toMatch(/--config is empty.*\n.*\(SnapshotFileUnreadable\)\n$/)
+  })
+)
+
+it.live("a word of a flag may have capitals, but keys and values keep theirs", () =>
+  Effect.gen(function* () {
+    const sealog = yield* commandOfNode
+    yield* sealog("kv import --format CSV --delimiter=Comma --log-level WARNING", "key,value\nK,V")
+    yield* sealog("kv put --json=True True False --log-level Info")
+    expect((yield* sealog("kv range --stale=False")).stdout).toBe("K\tV\nTrue\tFalse\n")
+  })
+)
+
+it.live("a node starts with True, JSON and warning in its variables", () =>
+  Effect.gen(function* () {
+    const line = ["serve", "--data-dir", yield* temporaryDirectory, "--listen", "127.0.0.1:0"]
+    const environment = {
+      SEALOG_BEGIN_IN_PLAINTEXT: "True",
+      SEALOG_LOG_FORMAT: "JSON",
+      SEALOG_LOG_LEVEL: "warning",
+      SEALOG_ELECTION_TIMEOUT: "2S",
+      SEALOG_BALLAST_BYTES: "0"
+    }
+    const node = yield* CommandInProcess.start([...line, "--name", "n1"], { environment })
+    expect(String(yield* node.lines(1))).toContain('"ready":true')
+  })
+)
+
+it.live("a size or a duration that is refused names its unit", () =>
+  Effect.gen(function* () {
+    const serve = `serve --name n1 --listen 127.0.0.1:0 --data-dir ${yield* temporaryDirectory}`
+    for (const [line, environment, unit] of [
+      [serve, { SEALOG_BALLAST_BYTES: "64MB" }, /SEALOG_BALLAST_BYTES.* of bytes/],
+      [serve, { SEALOG_ROTATE_KEYS_AFTER: "90d" }, /of days/],
+      [`${serve} --keep-history 1.5`, {}, /--keep-history.* of mebibytes/],
+      ["kv history 1GB", {}, /of mebibytes/],
+      ["purge --grace 5m", {}, /of seconds/],
+      ["kv put a b --expires-at 2030-01-01", {}, /of milliseconds/],
+      ["kv put a b --ttl 1M", {}, /of seconds/]
+    ] as const)
+      expect((yield* CommandInProcess.run(line.split(" "), { environment })).stderr).toMatch(unit)
+  })
+)
+
+it.live("a printed command takes a name that begins with a dash for a name", () =>
+  Effect.gen(function* () {
+    const sealog = yield* commandOfNode
+    const { message } = new NotAVoter({ nodeName: NodeName.make("-h") })
+    const { stderr } = yield* sealog(/`(member promote .*)`/.exec(message)![1]!, "", 1)
+    expect(stderr).toMatch(/ -h\b.*\(MemberUnknown\)/)
   })
 )
