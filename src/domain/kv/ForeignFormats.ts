@@ -214,7 +214,7 @@ const hasDeletionTime = Schema.is(
   Schema.Struct({ metadata: Schema.Struct({ deletion_time: Schema.NonEmptyString }) })
 )
 
-/** A secret alone. Nested fields are not accepted here, because they would let in the output of other tools. */
+/** A secret alone. Nested fields would let in the output of other tools. */
 const isFlat = Schema.is(
   Schema.Record(
     Schema.String,

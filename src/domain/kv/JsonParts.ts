@@ -30,7 +30,8 @@ const partBytesMax = 4 * Limits.mebibyte
 const depthMax = 100
 /** The list must begin within this many bytes. */
 const headBytesMax = 4_096
-const notJson = "the input is not one complete JSON document"
+const notJson =
+  "the input is not one complete JSON document (look for a comment, a wrong comma or a missing quote)"
 
 /** The bytes of one part. */
 class PartBytes {

@@ -7,7 +7,7 @@
 const lifetime =
   /(?<![a-z])(p?ttl|exp(?![a-z])|expir|lease|life ?(time|span)|deadline|time ?to ?live|max ?age|not ?after|valid ?(until|till|to|thr|for)|(delete|deletion) ?(at|after|time))/
 
-/** Whether the name suggests that the key should expire. Skipping such a field would make the key permanent. */
+/** Whether the name suggests that the key should expire. Without the field, the key would be permanent. */
 export const isLifetime = (name: string): boolean =>
   lifetime.test(name.replace(/(?<=[a-z])(?=[A-Z])|[_.-]/g, " ").toLowerCase())
 

@@ -110,7 +110,8 @@ export function parse(json: string): Result.Result<Txn, TxnDescriptionInvalid> {
   if (json.trim() === "") return refuse(0, "syntax", "the input is empty")
   const content = decodeJson(json)
   if (Result.isFailure(content)) {
-    const reason = "not JSON; check the commas, quotes and brackets here and in the line before"
+    const reason =
+      "not JSON; look for a comment, or a wrong comma, quote or bracket, here or just before"
     return refuse(JsonSource.syntaxErrorAt(json), "syntax", reason)
   }
   const repeatAt = JsonSource.repeatedFieldAt(json)
