@@ -19,7 +19,8 @@ export interface Options {
 const digestWords = 4
 const positionAt = 2 * digestWords
 const recordWords = positionAt + 1
-const pageRecords = 4_096
+const pageBits = 12
+const pageRecords = 1 << pageBits
 
 /** A mutable hash table of the keys of one input. */
 export class RepeatedKeys {
@@ -62,17 +63,19 @@ export class RepeatedKeys {
     this.slots[slot] = ++this.count
     if (2 * this.count > this.slots.length) {
       this.slots = new Uint32Array(2 * this.slots.length)
-      for (let index = 0; index < this.count; index++) this.slots[this.slotOf(index)] = index + 1
+      for (let index = 0; index < this.count; index++)
+        this.slots[this.slotOf(index, { isNew: true })] = index + 1
     }
     return Result.succeed(true)
   }
 
   /** Returns the slot of the record's key, or the free slot where that key belongs. */
-  private slotOf(index: number): number {
+  private slotOf(index: number, { isNew } = { isNew: false }): number {
     const { slots } = this
     const mask = slots.length - 1
     let slot = this.word(index, 0) & mask
-    while (slots[slot] !== 0 && !this.isSame(slots[slot]! - 1, index, 0)) slot = (slot + 1) & mask
+    while (slots[slot] !== 0 && (isNew || !this.isSame(slots[slot]! - 1, index, 0)))
+      slot = (slot + 1) & mask
     return slot
   }
 
@@ -85,8 +88,10 @@ export class RepeatedKeys {
   private write(index: number, from: number, digest: string): void {
     const page = this.pageOf(index)
     const start = startOf(index) + from
-    for (let at = 0; at < 4 * digestWords; at++)
-      page[start + (at >> 2)] = (page[start + (at >> 2)]! << 8) | digest.charCodeAt(at)
+    for (let at = 0, word = 0; at < 4 * digestWords; at++) {
+      word = (word << 8) | digest.charCodeAt(at)
+      page[start + (at >> 2)] = word
+    }
   }
 
   private word(index: number, at: number): number {
@@ -94,11 +99,11 @@ export class RepeatedKeys {
   }
 
   private pageOf(index: number): Uint32Array {
-    return this.pages[Math.floor(index / pageRecords)]!
+    return this.pages[index >>> pageBits]!
   }
 }
 
-const startOf = (index: number): number => (index % pageRecords) * recordWords
+const startOf = (index: number): number => (index & (pageRecords - 1)) * recordWords
 
 /** A string costs less to allocate than a buffer. */
 const digestOf = (data: Uint8Array | string): string => hash("sha256", data, "binary")
