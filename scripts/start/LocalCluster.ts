@@ -100,11 +100,16 @@ export const run = Effect.fnUntraced(function* (options: Options) {
     serving.add(node.name)
     if (serving.size === plan.nodes.length) allServe.openUnsafe()
   }
-  const page = Supervisor.runOnce(Plan.pageArguments(plan), {
-    log: (line) => say(line.replace(/^open /, "see them in a browser: "), "page"),
-    note: (text) => say(text),
-    ready: () => {}
-  })
+  const ui = Plan.pageOf(plan)
+  const page = Supervisor.runOnce(
+    ui.arguments,
+    {
+      log: (line) => say(line.replace(/^open /, "see them in a browser: "), "page"),
+      note: (text) => say(text),
+      ready: () => {}
+    },
+    ui.directory
+  )
   yield* allServe.await.pipe(
     Effect.andThen(encryptionOf(plan)),
     Effect.map((encryption) => announce(plan, encryption)),

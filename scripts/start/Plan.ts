@@ -1,5 +1,5 @@
 /** The three nodes of `npm start`: their names, directories, ports and `serve` arguments. */
-import { join } from "node:path"
+import { dirname, join } from "node:path"
 
 export interface PlanOptions {
   /** The first node's client port. All other ports are derived from it. */
@@ -46,11 +46,15 @@ export function planOf({ beginsInPlaintext, directory, port }: PlanOptions): Pla
   return { beginsInPlaintext, nodes, kekFile: join(directory, "kek") }
 }
 
-/** Starts the web page on any free port. A `SOCKET` needs no access file, even after `access add`. */
-export const pageArguments = ({ nodes }: Plan) => [
-  "ui",
-  ...["--endpoint", nodes.map(({ directory }) => join(directory, "SOCKET")).join(",")]
-]
+/**
+ * Starts the web page on any free port. A `SOCKET` needs no access file, even after `access add`.
+ * `--endpoint` splits at commas, so the page runs inside a directory whose path has one.
+ */
+export function pageOf({ kekFile, nodes }: Plan) {
+  const directory = kekFile.includes(",") ? dirname(kekFile) : undefined
+  const sockets = nodes.map((node) => join(directory ? node.name : node.directory, "SOCKET"))
+  return { arguments: ["ui", "--endpoint", sockets.join(",")], directory }
+}
 
 /** Every node gets the same bootstrap list. A node that is already a member ignores it. */
 export const serveArguments = ({ beginsInPlaintext, kekFile, nodes }: Plan, node: PlannedNode) => [

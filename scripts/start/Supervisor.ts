@@ -7,7 +7,7 @@
  * Proof: `test/start/Start.test.ts`.
  */
 import { type ChildProcess, spawn } from "node:child_process"
-import { join } from "node:path"
+import { join, resolve } from "node:path"
 import { createInterface } from "node:readline"
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
@@ -54,9 +54,9 @@ export const supervise = Effect.fnUntraced(function* (
 })
 
 /** Runs one `sealog` process with these arguments until it exits. */
-export const runOnce = (serveArguments: ReadonlyArray<string>, callbacks: Told) =>
+export const runOnce = (serveArguments: ReadonlyArray<string>, callbacks: Told, directory = ".") =>
   Effect.acquireUseRelease(
-    Effect.sync(() => launch(serveArguments, callbacks)),
+    Effect.sync(() => launch(serveArguments, callbacks, directory)),
     ({ ended }) => ended,
     stop
   )
@@ -66,10 +66,14 @@ interface Running {
   readonly ended: Effect.Effect<Restart.NodeEnd>
 }
 
-function launch(serveArguments: ReadonlyArray<string>, callbacks: Told): Running {
+function launch(
+  serveArguments: ReadonlyArray<string>,
+  callbacks: Told,
+  directory: string
+): Running {
   const program = BuiltCommand.path
   const child = spawn(process.execPath, [program, ...serveArguments], {
-    cwd: root,
+    cwd: resolve(root, directory),
     detached: true,
     stdio: ["ignore", "pipe", "pipe"]
   })

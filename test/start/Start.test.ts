@@ -146,11 +146,13 @@ describe("npm start", () => {
     "starts unencrypted with --begin-in-plaintext, and suggests --reset if the data is already encrypted",
     () =>
       Effect.gen(function* () {
-        const directory = join(yield* Process.temporaryDirectory, "data")
+        // `--endpoint` splits its value at commas.
+        const directory = join(yield* Process.temporaryDirectory, "my,data")
         const port = yield* freeBase
         const args = ["--port", `${port}`, "--data-dir", directory, "--begin-in-plaintext"]
         const first = yield* start(...args)
-        yield* first.says(/see them in a browser/)
+        yield* first.says(/^page.*\n/m)
+        assert.include(first.output, "see them in a browser")
         assert.include(first.output, "the log is in plaintext")
         assert.notInclude(first.output, "ECONNREFUSED")
         const lines = first.output
