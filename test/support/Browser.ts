@@ -22,9 +22,8 @@ export const open = Effect.fnUntraced(function* (size: { width: number; height: 
   )
   return yield* Effect.promise(async () => {
     const context = await browser.newContext({ viewport: size, deviceScaleFactor: 2 })
-    const page = await context.newPage()
-    page.setDefaultTimeout(hangMillis)
-    return page
+    context.setDefaultTimeout(hangMillis)
+    return context.newPage()
   })
 })
 
