@@ -1,7 +1,7 @@
 /** Made-up states for the page of `sealog ui`. The default is a healthy cluster of three. */
 import * as Effect from "effect/Effect"
 import type { ClusterView, KeyView, NodeView } from "../../src/layers/http/ClusterView.ts"
-import type { Reading, Watch } from "../../src/layers/http/ClusterWatch.ts"
+import type { Options, Reading, Watch } from "../../src/layers/http/ClusterWatch.ts"
 import * as UiState from "../../src/layers/http/UiState.ts"
 
 export const keyOf = (id: number, isActive = true) =>
@@ -33,7 +33,5 @@ export const readingOf = (more: Partial<ClusterView> = {}): Reading => ({
 
 export const watchOf = (read: () => Reading, client: object = {}): Watch => ({
   read: () => Effect.sync(read),
-  client: () => client as ReturnType<Watch["client"]>,
-  start: () => Effect.void,
-  hurry: Effect.void
+  act: (_, action) => action(client as Options["client"], () => Effect.void)
 })

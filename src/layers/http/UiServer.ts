@@ -49,6 +49,8 @@ const files = {
 } as const
 
 const Opening = Schema.Struct({ token: Schema.String })
+/** An action names the cluster that the page showed. */
+const Shown = Schema.Struct({ clusterId: Schema.String })
 
 const routes: ReadonlyArray<HttpMethods.Route> = [
   ...Object.keys(files).map((path) => ({ method: "GET", path })),
@@ -81,8 +83,12 @@ const handleState = (watch: ClusterWatch.Watch) =>
 const handleAction = (watch: ClusterWatch.Watch) =>
   Effect.gen(function* () {
     const action = yield* HttpServerRequest.schemaBodyJson(UiActions.Action)
-    yield* watch.hurry
-    return json(yield* UiActions.run(watch.client(), watch.start, action))
+    const { clusterId } = yield* HttpServerRequest.schemaBodyJson(Shown)
+    const result = yield* watch.act<UiActions.ActionResult, Error & { readonly _tag: string }>(
+      clusterId,
+      (client, start) => UiActions.run(client, start, action)
+    )
+    return json(result)
   }).pipe(
     Effect.catch((failure) =>
       Effect.succeed(json({ error: failure._tag, message: failure.message }, 400))

@@ -19,10 +19,12 @@ export interface Run extends UiEncryption.Run {
 }
 
 export interface Knowledge {
-  /** After a failed poll, the view has only the names of the members. */
+  /** After a failed poll, the view has only the names of the members, and the statuses that arrived. */
   readonly view: ClusterView
   /** Why the last poll failed, if it did. */
   readonly failure?: { readonly _tag?: string; readonly message: string } | undefined
+  /** The node that gave its status before the poll failed. */
+  readonly answeredBy?: string | undefined
   readonly mayAdminister: boolean
   /** The step of the encryption that is running, whoever runs it. */
   readonly progress?: Progress | undefined
@@ -56,7 +58,7 @@ const titles: Record<StepName, string> = {
 
 export function of(knowledge: Knowledge): State {
   const { failure, mayAdminister, view } = knowledge
-  if (failure !== undefined) return unanswered(view, failure)
+  if (failure !== undefined) return unanswered(knowledge, failure)
   const run = standingRunOf(knowledge)
   // The tracker only presumes that an idle encryption goes on. The page knows when its own run has ended.
   const isOver = run?.result !== undefined && knowledge.progress?.isWorking === false
@@ -86,21 +88,30 @@ export const missingStepsOf = (view: ClusterView): Run["missingSteps"] =>
     ? EncryptEverything.steps.filter((name) => !view.completedSteps.includes(name))
     : []
 
-function unanswered(view: ClusterView, failure: NonNullable<Knowledge["failure"]>): State {
+function unanswered(
+  { answeredBy, view }: Knowledge,
+  failure: NonNullable<Knowledge["failure"]>
+): State {
   const isDenied = failure._tag === "AccessDenied"
+  const blank = { mayAdminister: false, steps: [], verdict: undefined, warnings: [], buttons: [] }
+  if (answeredBy !== undefined && !isDenied) {
+    const what = `${answeredBy} answers, but its report on the cluster has not arrived`
+    const attention = [{ isUrgent: true, what, do: failure.message }, ...view.attention]
+    return { ...view, ...blank, attention, headline: "Partly unknown" }
+  }
   const what = isDenied ? "The cluster refuses `sealog ui`" : "No member answers"
   const remedy = isDenied ? `${failure.message}. Then restart \`sealog ui\`` : failure.message
   return {
     ...view,
+    ...blank,
     nodes: isDenied ? [] : view.nodes,
     attention: [{ isUrgent: true, what, do: remedy }],
-    headline: isDenied ? "Access denied" : "No answer",
-    ...{ mayAdminister: false, steps: [], verdict: undefined, warnings: [], buttons: [] }
+    headline: isDenied ? "Access denied" : "No answer"
   }
 }
 
 /** A success stands until a step is left again, and a failure until the cluster gets further than the run. */
-function standingRunOf({ run, view }: Knowledge): Run | undefined {
+export function standingRunOf({ run, view }: Pick<Knowledge, "run" | "view">): Run | undefined {
   if (run?.result === undefined) return run
   const isOvertaken = run.result.isClean
     ? isStepLeft(view)

@@ -196,6 +196,24 @@ describe("the web page", () => {
     })
   )
 
+  it.live("lets nobody confirm an action while the cluster's state is unknown", () =>
+    Effect.gen(function* () {
+      const { page, tell } = yield* opened(state())
+      yield* Effect.promise(() => page.getByRole("button", { name: "Rotate…" }).first().click())
+      const nodes = [member("n1", { lag: undefined }), member("n2", { isReachable: undefined })]
+      yield* tell({ ...state({ nodes }), headline: "Partly unknown", mayAdminister: false })
+      yield* Effect.promise(async () => {
+        await page.getByText("Partly unknown").waitFor()
+        assert.isTrue(await page.locator("#dialog-go").isDisabled())
+        const cards = await page.locator("#members").innerText()
+        assert.match(cards, /n2\s+unknown/)
+        assert.notMatch(cards, /no answer|entries behind/)
+      })
+      yield* tell(state())
+      yield* Effect.promise(() => page.locator("#dialog-go:enabled").waitFor())
+    })
+  )
+
   it.live("shows the age of its data when updates stop", () =>
     Effect.gen(function* () {
       const { page, tell } = yield* opened({ ...state(), nowMillis: 61_000 })

@@ -12,13 +12,15 @@ const result = at("dialog-result")
 
 /** The plan that the dialog shows. @type {Plan | undefined} */
 let current
+/** The cluster that the page shows. @type {string | undefined} */
+let clusterId
 /** The button that opened the dialog. @type {{ id: string, section: Element | null }} */
 let opener = { id: "", section: null }
 
 /** @param {object} action @returns {Promise<ActionResult & { error?: string, message?: string }>} */
 const ask = async (action) => {
   try {
-    const answer = await session.post("/do", action)
+    const answer = await session.post("/do", { ...action, clusterId })
     const text = await answer.text()
     const isJson = answer.headers.get("content-type")?.includes("json") === true
     return isJson ? JSON.parse(text) : { text, error: "Refused" }
@@ -97,8 +99,16 @@ export const proposal = (text, plan, className = "") => {
   return button
 }
 
-/** Withdraws the proposal, which was made for another cluster. */
-export const withdraw = () => {
+/**
+ * Withdraws a proposal that was made for another cluster. While the page offers no actions, none can be
+ * confirmed.
+ *
+ * @param {{ clusterId: string | undefined, mayAdminister: boolean }} state
+ */
+export const showDialog = (state) => {
+  at("dialog-offer").toggleAttribute("disabled", !state.mayAdminister)
+  if (state.clusterId === clusterId) return
+  clusterId = state.clusterId
   current = undefined
   dialog.close()
 }
