@@ -4,7 +4,7 @@
  * Shape: `{"key":text,"value":text}`. The fields `keyBase64` and `valueBase64` hold arbitrary bytes. A line
  * can have both the text and the base64 form if they agree. Revision fields are ignored, so the output of
  * `kv range --json` is valid input. `expiresAt` is kept, and a key with a `lease` is skipped. Any other
- * field is left out, unless it looks like a lifetime.
+ * field is left out, unless it looks like a lifetime, a key or a value.
  *
  * A value that is a number, a boolean, an object or a list is stored as its JSON text, exactly as written.
  * `null` is rejected, because it could mean the text "null", an empty value or a missing key.
@@ -195,9 +195,19 @@ function entryOf(
   const object = content.success as Record<string, unknown>
   for (const name in object) {
     if (isKnown(name)) continue
-    if (object[name] !== null && object[name] !== "" && SkippedFields.isLifetime(name))
-      return refuse(name, SkippedFields.lifetimeRefusal)
     SkippedFields.add(skippedFields, name)
+    const field = object[name]
+    if (field === null || field === "") continue
+    const part = SkippedFields.partNamedBy(name)
+    if (part !== undefined) {
+      return refuse(
+        name,
+        `this might hold the ${part}; name the field exactly \`${part}\` or \`${part}Base64\`, or remove it`
+      )
+    }
+    if (!SkippedFields.isLifetime(name)) continue
+    if (typeof field === "object" || !SkippedFields.isNoLifetime(String(field)))
+      return refuse(name, SkippedFields.lifetimeRefusal)
   }
   const { expiresAt, key, keyBase64, lease, value, valueBase64 } = fields.success
   const entry = {

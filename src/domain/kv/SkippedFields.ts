@@ -11,8 +11,16 @@ const lifetime =
 export const isLifetime = (name: string): boolean =>
   lifetime.test(name.replace(/(?<=[a-z])(?=[A-Z])|[_.-]/g, " ").toLowerCase())
 
+/** Whether the content of such a field states no lifetime. */
+export const isNoLifetime = (text: string): boolean =>
+  /^(0|-1|never|none|null|true|false)$/i.test(text.trim())
+
 export const lifetimeRefusal =
   "this looks like a lifetime, but the key would become permanent. Remove or rename it, or import JSON lines with `expiresAt` in milliseconds since 1970"
+
+/** The part of the pair that a field with this name might hold. */
+export const partNamedBy = (name: string): string | undefined =>
+  /^\s*(key|value)([ _-]?base64)?\s*$/i.exec(name)?.[1]?.toLowerCase()
 
 const namesMax = 100
 const nameLengthMax = 100

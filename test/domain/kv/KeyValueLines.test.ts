@@ -82,6 +82,8 @@ describe("imported JSON lines of keys and values", () => {
         `{"key":"b","value":"${secret}","ttlSeconds":5}`,
         "(ttlSeconds): this looks like a lifetime"
       ],
+      [`{"key":"b","value":"","valuebase64":"${secret}"}`, "(valuebase64): this might hold the"],
+      [`{"key":"b","value":"","KEY":"${secret}"}`, "(KEY): this might hold the"],
       [`{"key":"","value":"${secret}"}`, "(size): the key is empty"],
       [
         '{"format":"sealog-kv-export","version":1}',
@@ -102,6 +104,11 @@ describe("imported JSON lines of keys and values", () => {
     const line = '{"id":1,"key":"a","value":"1","ttl":null,"request_id":"s3cret"}\n'
     expect(hexOf(Result.getOrThrow(reader.push(Buffer.from(line + line))))).toEqual(["61 31"])
     expect(reader.warning()).toBe('these fields were not imported: "id", "ttl", "request_id"')
+  })
+
+  it.each([0, -1, false, true, "Never"])("may have %j in a lifetime's field", (ttl) => {
+    const line = JSON.stringify({ key: "a", value: "1", ttl, Value: null })
+    expect(hexOf(Result.getOrThrow(read(line)))).toEqual(["61 31"])
   })
 
   it("may hold a value of the maximum size, even if JSON escapes every byte", () => {
