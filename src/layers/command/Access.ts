@@ -20,6 +20,7 @@ import * as PrefixPattern from "../../domain/grants/PrefixPattern.ts"
 import type { FileState } from "../../domain/grants/UsedClusterKeys.ts"
 import { namePattern, type Pin } from "../../domain/Ids.ts"
 import * as Limits from "../../domain/Limits.ts"
+import * as ShellCommand from "../../domain/ShellCommand.ts"
 import * as GrantAccess from "../operations/GrantAccess.ts"
 import * as NewFile from "../operations/NewFile.ts"
 import * as SystemReason from "../operations/SystemReason.ts"
@@ -66,7 +67,7 @@ const grantInto = Effect.fnUntraced(function* (
       fingerprint ? write(Buffer.from(Redacted.value(fileFor(fingerprint)))) : Effect.void
     ).pipe(Effect.mapError((cause) => new AccessFileFailure({ path, cause })))
   const keep = Output.complain(
-    `access may have been granted, so ${path} is kept; test it with \`sealog status --access ${path}\`. If that is denied, delete the file, and add the client again`
+    `access may have been granted, so ${path} is kept; test it with \`sealog status ${ShellCommand.flag("--access", path)}\`. If that is denied, delete the file, and add the client again`
   )
   yield* save(expected)
   const fingerprint = yield* Effect.onError(Progress.untilAnswered(commit), (cause) => {

@@ -48,7 +48,7 @@ type Add = AccessAdmin["Service"]["add"]
 const firstGrant = Effect.fnUntraced(function* (
   change: (answer: ReturnType<Add>) => ReturnType<Add>
 ) {
-  const out = join(yield* Process.temporaryDirectory, "ops")
+  const out = join(yield* Process.temporaryDirectory, "my ops")
   const { address, node } = yield* servedNode
   yield* Process.sealog("encryption", "enable-storage-envelope", "--endpoint", address)
   const admin = Context.get(node, AccessAdmin)
@@ -73,6 +73,7 @@ it.live.each(["loses its answer", "is interrupted"])(
       const { code, stderr } = yield* command.end
       expect(code).toBe(fate === "is interrupted" ? 130 : 1)
       expect(stderr).toContain(`${out} is kept`)
+      expect(stderr).toContain(`sealog status --access '${out}'`)
       expect(stderr).not.toContain("AccessDenied")
 
       const again = yield* Process.sealog(...line, `${out}2`, "--access", out)
