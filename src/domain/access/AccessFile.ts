@@ -63,11 +63,10 @@ const decodeFields = Schema.decodeUnknownOption(
   Schema.fromJsonString(Schema.Record(Schema.String, Schema.Unknown))
 )
 
-const textOf = (bytes: Uint8Array): string => Result.getOrElse(TextLines.decode(bytes), () => "")
-
 /** Parses an access file, in any encoding that `TextLines` accepts. Returns `undefined` if it is invalid. */
 export function parse(bytes: Uint8Array): AccessFile | undefined {
-  const content = Option.getOrUndefined(decode(textOf(bytes)))
+  const text = Result.getSuccess(TextLines.decode(bytes))
+  const content = Option.getOrUndefined(Option.flatMap(text, decode))
   if (content === undefined) return undefined
   const { fingerprint, secret, waitSeconds = 0 } = content
   const key = JoinSecret.parse(secret)
@@ -80,11 +79,15 @@ const endpointsForm =
   '`endpoints` must be a list of HOST:PORT strings, such as ["a.example:7070", "b.example:7070"]'
 
 /**
- * Describes the slip in a file that `parse` refuses, if it lies in a field that people edit. The result never
- * quotes the file, because a slip can put the secret anywhere.
+ * Describes the slip in a file that `parse` refuses, if it lies in the encoding or in a field that people
+ * edit. The result never quotes the file, because a slip can put the secret anywhere.
  */
 export function slipIn(bytes: Uint8Array): string | undefined {
-  const text = textOf(bytes)
+  const decoded = TextLines.decode(bytes)
+  // Binary data is some other file, and not a slip.
+  if (Result.isFailure(decoded))
+    return decoded.failure.reason === "notUtf8" ? undefined : decoded.failure.message
+  const text = decoded.success
   if (!text.includes('"secret"') || !text.trimEnd().endsWith("}")) return undefined
   const fields = Option.getOrUndefined(decodeFields(text))
   if (fields === undefined)

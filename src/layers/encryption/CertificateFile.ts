@@ -30,6 +30,7 @@ export interface Paths {
 const problems = {
   ...SecretFile.cures,
   unreadable: "it cannot be read",
+  notText: "it is not PEM text in UTF-8. It may be DER, or UTF-16 without a byte-order mark",
   noCertificate: "it contains no PEM certificate (expected a -----BEGIN CERTIFICATE----- block)",
   noKey: "it contains no PEM private key, or the key is protected by a password",
   otherKey: "this private key does not match the certificate"
@@ -54,13 +55,18 @@ const watchMillis = 10_000
 /** Matches each PEM certificate. The base64 text between the BEGIN and END lines never contains a dash. */
 const blocks = /-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g
 
-const textOf = (content: Buffer): string =>
-  Result.getOrElse(TextLines.decode(content.subarray(0, bytesMax)), () => "")
+/** Returns a decoder that passes a file's text to `parse`. */
+const fromText =
+  <A, Reason>(parse: (text: string) => Result.Result<A, SecretFile.Unusable<Reason>>) =>
+  (content: Buffer): Result.Result<A, SecretFile.Unusable<Reason | "notText">> => {
+    const text = TextLines.decode(content.subarray(0, bytesMax))
+    return Result.isFailure(text) ? Result.fail({ reason: "notText" }) : parse(text.success)
+  }
 
 /** Parses the private key. Like every key that TLS uses, this key is never wiped from memory. */
-const keyOf = (content: Buffer): Result.Result<PrivateKey, SecretFile.Unusable<"noKey">> =>
+const keyOf = (text: string): Result.Result<PrivateKey, SecretFile.Unusable<"noKey">> =>
   Result.try({
-    try: () => createPrivateKey(textOf(content)),
+    try: () => createPrivateKey(text),
     catch: () => ({ reason: "noKey" })
   })
 
@@ -72,8 +78,8 @@ interface Chain {
 
 const noCertificate = { reason: "noCertificate" } as const
 
-const chainOf = (content: Buffer): Result.Result<Chain, typeof noCertificate> => {
-  const pems = textOf(content).match(blocks)
+const chainOf = (text: string): Result.Result<Chain, typeof noCertificate> => {
+  const pems = text.match(blocks)
   if (pems === null) return Result.fail(noCertificate)
   return Result.try({
     try: () => {
@@ -90,10 +96,10 @@ const read = Effect.fnUntraced(function* (paths: Paths) {
     (path: string) =>
     ({ reason }: { readonly reason: keyof typeof problems }) =>
       new CertificateUnusable({ path: PathText.of(path), reason })
-  const { value } = yield* SecretFile.read(paths.certificate, bytesMax, chainOf, {
+  const { value } = yield* SecretFile.read(paths.certificate, bytesMax, fromText(chainOf), {
     isPublic: true
   }).pipe(Effect.mapError(unusable(paths.certificate)))
-  const { value: key } = yield* SecretFile.read(paths.key, bytesMax, keyOf).pipe(
+  const { value: key } = yield* SecretFile.read(paths.key, bytesMax, fromText(keyOf)).pipe(
     Effect.mapError(unusable(paths.key))
   )
   const { first, ...chain } = value

@@ -96,7 +96,10 @@ const readPin = (path: string | undefined): Effect.Effect<string, Unusable> =>
 
 /** Decodes the PIN file's text. Rejects an empty PIN, because failed logins can lock the token. */
 const decodePin = (content: Buffer): Result.Result<string, SecretFile.Unusable<never>> => {
-  const pin = Result.getOrElse(TextLines.decode(content), () => "").trim()
+  const text = TextLines.decode(content)
+  if (Result.isFailure(text))
+    return Result.fail({ reason: "unreadable", detail: text.failure.message })
+  const pin = text.success.trim()
   return pin === ""
     ? Result.fail({ reason: "unreadable", detail: "the file is empty" })
     : Result.succeed(pin)

@@ -73,6 +73,10 @@ describe("an access file", () => {
     expect(AccessFile.slipIn(Buffer.from(text.replace('"10.', "10.")))).toMatch(/JSON.*HOST:PORT/)
   })
 
+  it("names UTF-16 without a byte-order mark as the slip", () => {
+    expect(AccessFile.slipIn(Buffer.from(text, "utf16le"))).toContain("byte-order mark")
+  })
+
   it("has a wait of at most five minutes, and only at its own addresses", () => {
     const file = AccessFile.parse(Buffer.from(AccessFile.format({ ...content, waitSeconds: 1e9 })))!
     expect(AccessFile.waitMillisAt(file, file.endpoints)).toBe(300_000)

@@ -66,6 +66,16 @@ describe("an operator's TLS certificate file", () => {
     }
   )
 
+  it.live.each(["certificate", "key"] as const)(
+    "is refused with the cause if the %s is UTF-16 without a byte-order mark",
+    (part) =>
+      Effect.gen(function* () {
+        const { first, paths } = yield* setUp
+        writeFileSync(paths[part], first[part], "utf16le")
+        expect((yield* Effect.flip(served(paths))).message).toContain("byte-order mark")
+      })
+  )
+
   it.live("loads despite a BOM, CRLF, UTF-16, comments and further certificates", () =>
     Effect.gen(function* () {
       const { first, paths, second } = yield* setUp

@@ -166,6 +166,16 @@ describe("a PKCS#11 token that the test controls", () => {
     })
   )
 
+  it.effect("is refused with the cause if the PIN file is UTF-16 without a byte-order mark", () =>
+    Effect.gen(function* () {
+      const pinFile = join(yield* TemporaryDirectory.make("pin"), "pin")
+      yield* Effect.promise(() => writeFile(pinFile, "1234", { mode: 0o600, encoding: "utf16le" }))
+      stub({})
+      const { detail } = yield* Effect.flip(Pkcs11Token.kekOf({ ...key, pinFile }))
+      expect(detail).toContain("byte-order mark")
+    })
+  )
+
   it.effect("is asked for a key that needs the PIN, and that cannot be read or exported", () =>
     Effect.gen(function* () {
       const generateKey = vi.fn()
