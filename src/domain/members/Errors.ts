@@ -73,7 +73,7 @@ export class NodeNotIntroduced extends ReadableError.WithSchema<NodeNotIntroduce
   { nodeName: NodeName, address: Schema.String }
 ) {
   override get message() {
-    return `no node called ${this.nodeName} has asked to join the cluster; start it first with \`sealog serve ${ShellCommand.flag("--name", this.nodeName)} --join ADDRESS-OF-A-MEMBER --peer-listen ${ShellCommand.word(this.address)}\`, then add it again. A former member needs an empty data directory`
+    return `no node called ${this.nodeName} has asked to join the cluster; run \`sealog member invite\`, start the node with \`sealog serve ${ShellCommand.flag("--name", this.nodeName)} --join INVITATION --peer-listen ${ShellCommand.word(this.address)}\`, then add it again. A former member needs an empty data directory`
   }
 }
 
