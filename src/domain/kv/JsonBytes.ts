@@ -52,5 +52,6 @@ export function problemOf(issue: SchemaIssue.Issue): {
   const [first] = issuesOf(issue).issues
   const steps = (first?.path ?? []).map((step) => String(step))
   const path = steps.map((step) => (/^\d+$/.test(step) ? `[${step}]` : `.${step}`)).join("")
-  return { steps, path: path.replace(/^\./, "") || "top level", reason: first?.message }
+  const reason = first?.message.replace("Expected no excess property", "there is no such field")
+  return { steps, path: path.replace(/^\./, "") || "top level", reason }
 }

@@ -54,7 +54,7 @@ export class RepeatedKeys {
       return this.isSame(earlier, count, digestWords)
         ? Result.succeed(false)
         : Result.fail(
-            `${this.nameOf(this.word(earlier, positionAt))} has the same key with another value or deadline; remove one of the two, or give each its own key`
+            `${this.nameOf(this.word(earlier, positionAt))} has the same key with another value or deadline; give each its own key, in a table perhaps from another column, or remove the one that is outdated`
           )
     }
     if (count === this.keysMax)
