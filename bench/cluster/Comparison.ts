@@ -3,11 +3,10 @@
  * Compare only ratios within one run.
  */
 import * as Effect from "effect/Effect"
-import { summaryOf } from "../../test/support/Summary.ts"
 import * as DeviceFlushes from "./DeviceFlushes.ts"
 import * as ProcessCpu from "./ProcessCpu.ts"
 import type { Options, Tell } from "./Scenario.ts"
-import type { Load, Measured, Operation, Side } from "./Side.ts"
+import { type Load, type Measured, type Operation, type Side, summarise } from "./Side.ts"
 import * as Turns from "./Turns.ts"
 
 interface Round extends Measured {
@@ -38,19 +37,6 @@ const measure = Effect.fnUntraced(function* <L>(side: Side<L>, load: L) {
   }
   return round
 })
-
-const fields = [
-  ...["calls", "perSecond", "p50Millis", "p99Millis"],
-  ...["nodeCpuMicros", "clientCpuMicros", "syncs", "deviceFlushes"]
-] as ReadonlyArray<Exclude<keyof Round, "firstFailure">>
-
-/** Errors are summed, because a median would hide the errors of a single round. */
-const summarise = (rounds: ReadonlyArray<Round>) =>
-  Object.fromEntries([
-    ...fields.map((field) => [field, summaryOf(rounds.map((round) => round[field])).median]),
-    ["errors", rounds.reduce((sum, { errors }) => sum + errors, 0)],
-    ["firstFailure", rounds.find(({ errors }) => errors > 0)?.firstFailure]
-  ]) as Round
 
 const lineOf = (name: string, result: Round, reference: number): string => {
   const { clientCpuMicros, errors, nodeCpuMicros, p50Millis, p99Millis, perSecond } = result

@@ -11,12 +11,11 @@ import * as Endpoint from "../../src/domain/Endpoint.ts"
 import * as SealogClient from "../../src/layers/client/SealogClient.ts"
 import * as LocksLive from "../../src/layers/locks/LocksLive.ts"
 import { Locks } from "../../src/services/locks/Locks.ts"
-import { summaryOf } from "../../test/support/Summary.ts"
 import * as Callers from "./Callers.ts"
 import * as EtcdCluster from "./EtcdCluster.ts"
 import type { Options, Tell } from "./Scenario.ts"
 import * as SealogCluster from "./SealogCluster.ts"
-import type { Measured } from "./Side.ts"
+import { type Measured, summarise } from "./Side.ts"
 import * as Turns from "./Turns.ts"
 
 const locksAt = (endpoint: Endpoint.Endpoint) => {
@@ -79,16 +78,7 @@ export const run = Effect.fnUntraced(function* (
   ]
   yield* Turns.take(turnsOf(warmSeconds / 2), 1)
   const results = yield* Turns.take(turnsOf(seconds), rounds)
-  const sides = results.map(({ name, rounds }) => {
-    const median = (field: Exclude<keyof Measured, "firstFailure">) =>
-      summaryOf(rounds.map((round) => round[field])).median
-    return {
-      name,
-      ...{ calls: median("calls"), perSecond: median("perSecond") },
-      ...{ p50Millis: median("p50Millis"), p99Millis: median("p99Millis") },
-      errors: rounds.reduce((sum, { errors }) => sum + errors, 0)
-    }
-  })
+  const sides = results.map(({ name, rounds }) => ({ name, ...summarise(rounds) }))
   yield* say(`one lock, ${callers} contenders, taken and freed`)
   for (const side of sides) yield* say(lineOf(side.name, side, sides[0]!.perSecond))
   const errors = sides.reduce((sum, side) => sum + side.errors, 0)

@@ -30,7 +30,7 @@ export const start = Effect.fnUntraced(function* (
 ) {
   const directory = yield* TemporaryDirectory.make("cluster-bench")
   const kekFile = join(directory, "kek")
-  yield* NodeProcess.run("kek", "generate", "--out", kekFile)
+  yield* NodeProcess.mustRun("kek", "generate", "--out", kekFile)
   const cluster = yield* Cluster.start({ directory, names, kekFile, places, program })
   const leaderName = yield* cluster.leader
   const leader = cluster.endpointOf(leaderName)
@@ -49,7 +49,7 @@ export const start = Effect.fnUntraced(function* (
       const path = join(directory, `${name}.access`)
       const socket = join(cluster.directoryOf(leaderName), "SOCKET")
       const flags = ["--role", "write", "--out", path, "--endpoint", socket]
-      return Effect.as(NodeProcess.run("access", "add", name, ...flags), path)
+      return Effect.as(NodeProcess.mustRun("access", "add", name, ...flags), path)
     },
     /** A client that sends to the leader and never retries. */
     leaderClient: yield* PlainClient.connect(leader),

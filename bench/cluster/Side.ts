@@ -1,5 +1,6 @@
 /** The interface of each cluster in the comparison, and the result of one round. */
 import type * as Effect from "effect/Effect"
+import { summaryOf } from "../../test/support/Summary.ts"
 
 export const operations = ["put", "get", "stale", "mix"] as const
 export type Operation = (typeof operations)[number]
@@ -29,6 +30,17 @@ export interface Measured {
   readonly errors: number
   readonly firstFailure?: string | undefined
 }
+
+/** Returns the median of each figure. Errors are summed, because a median would hide those of a single round. */
+export const summarise = <Round extends Measured>(rounds: ReadonlyArray<Round>): Round => ({
+  ...(Object.fromEntries(
+    Object.entries(rounds[0]!)
+      .filter(([, figure]) => typeof figure === "number")
+      .map(([field]) => [field, summaryOf(rounds.map((round) => Reflect.get(round, field))).median])
+  ) as unknown as Round),
+  errors: rounds.reduce((sum, { errors }) => sum + errors, 0),
+  firstFailure: rounds.find(({ errors }) => errors > 0)?.firstFailure
+})
 
 export interface Side<L = Load> {
   readonly name: string

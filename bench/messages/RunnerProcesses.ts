@@ -31,7 +31,7 @@ const start = (name: string, settings: Settings) =>
 export const startAll = Effect.fnUntraced(function* (postgres?: string) {
   const directory = yield* TemporaryDirectory.make("messages-bench")
   const kekFile = join(directory, "kek")
-  yield* NodeProcess.run("kek", "generate", "--out", kekFile)
+  yield* NodeProcess.mustRun("kek", "generate", "--out", kekFile)
   const ports = yield* keptPorts(2 * names.length)
   const runners = Object.fromEntries(names.map((name, at) => [name, ports[at]!]))
   const bootstrap = Object.fromEntries(

@@ -34,7 +34,7 @@ const launch = { environment: { SEALOG_BEGIN_IN_PLAINTEXT: "false" } }
 const makePlace = Effect.fnUntraced(function* (url: string) {
   const directory = yield* TemporaryDirectory.make("service-bench")
   const kekFile = join(directory, "kek")
-  yield* NodeProcess.run("kek", "generate", "--out", kekFile)
+  yield* NodeProcess.mustRun("kek", "generate", "--out", kekFile)
   const common = ["serve", "--listen", "127.0.0.1:0", "--kek-file", kekFile]
   let count = 0
   const empty = (): ReadonlyArray<string> => ["--data-dir", join(directory, String(count++))]

@@ -83,11 +83,11 @@ const start = Effect.fnUntraced(function* (directory: string, sampleMillis: numb
     environment: { NODE_OPTIONS: `--import=${probe}`, SEALOG_BEGIN_IN_PLAINTEXT: "false" }
   }
   const kekFile = join(directory, "kek")
-  yield* NodeProcess.run("kek", "generate", "--out", kekFile)
+  yield* NodeProcess.mustRun("kek", "generate", "--out", kekFile)
   const cluster = yield* Cluster.start({ directory, names, kekFile, launch })
   const access = join(directory, "soak.access")
   const at = ["--endpoint", join(cluster.directoryOf(yield* cluster.leader), "SOCKET")]
-  yield* NodeProcess.run("access", "add", "soak", "--role", "admin", "--out", access, ...at)
+  yield* NodeProcess.mustRun("access", "add", "soak", "--role", "admin", "--out", access, ...at)
   const http = ["http", "--access", access, "--listen", "127.0.0.1:0", "--json"]
   const gateway = yield* NodeProcess.start(http, launch)
   const counts = yield* drive({
