@@ -116,12 +116,12 @@ export class SimulatedRpc {
   }
 
   /** Like `wayTo`, but the client moves to the leader. */
-  wayToLeader(names: ReadonlyArray<string>) {
-    return Effect.flatMap(this.wayTo(names), (way) =>
+  wayToLeader(names: ReadonlyArray<string>, observer?: Observer) {
+    return Effect.flatMap(this.wayTo(names, observer), (way) =>
       LeaderWay.make(
         way,
         names.map((host) => ({ host, port: 1 })),
-        { open: (endpoint) => this.open(endpoint.split(":")[0]!, undefined) }
+        { open: (endpoint) => this.open(endpoint.split(":")[0]!, observer) }
       )
     )
   }

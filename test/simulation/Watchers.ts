@@ -65,8 +65,8 @@ export const heardFrom = (
 }
 
 export class Watchers {
-  /** The newest revision that a purge may have dropped. */
-  purgedRevision: () => number = () => -1
+  /** The newest revision that a purge or a grant may have dropped. */
+  droppedRevision: () => number = () => -1
   /** The newest revision that a pause of the history may have dropped, or left unrecorded. */
   private pausedRevision = -1
   private readonly world: World
@@ -193,7 +193,7 @@ export class Watchers {
         if (result.sets.some(({ changes }) => changes.length > 0)) findings.reach("changesTold")
         if (result.refusal?._tag !== "Compacted") continue
         findings.reach("Compacted")
-        if ((next ?? 0) > Math.max(this.purgedRevision(), this.pausedRevision))
+        if ((next ?? 0) > Math.max(this.droppedRevision(), this.pausedRevision))
           watch.told.forgotten(next ?? 0, this.newestRevision, this.bytesKept / 2)
         next = result.refusal.oldest
       }

@@ -7,6 +7,7 @@ import type { LeaseId } from "../../../src/domain/Ids.ts"
 import * as Command from "../../../src/domain/kv/Command.ts"
 import { mebibyte } from "../../../src/domain/Limits.ts"
 import type { SessionId } from "../../../src/domain/log/Request.ts"
+import { sessionKey } from "../../../src/domain/session/SessionRecord.ts"
 import * as DeletePace from "../../../src/layers/requests/DeletePace.ts"
 import { MemoryDisk } from "../../../src/layers/storage/MemoryDisk.ts"
 import { NodeStatus } from "../../../src/services/node/NodeStatus.ts"
@@ -113,6 +114,26 @@ it.effect(
       Effect.provide(memoryNode({ disk: new MemoryDisk(), settings: { storeBytesMax: 100_000 } })),
       inTime
     )
+)
+
+it.effect(
+  "a store at its quota answers the retry of an applied put, even if the row of its session is damaged",
+  () => {
+    const disk = new MemoryDisk()
+    return Effect.gen(function* () {
+      yield* ready
+      const store = yield* KvStore
+      yield* store.openSession(sessionId)
+      const fill = store.put(text("large"), Buffer.alloc(100_000), { session })
+      const answer = yield* fill
+      expect(yield* Effect.flip(put("a", "1"))).toMatchObject(refused)
+      const key = sessionKey(sessionId).toString("latin1")
+      const row = Buffer.from(disk.state.sealedTables.sessions.get(key)!)
+      row[row.length - 1]! ^= 1
+      disk.state.sealedTables.sessions.set(key, row)
+      expect(yield* fill).toEqual(answer)
+    }).pipe(Effect.provide(memoryNode({ disk, settings: { storeBytesMax: 100_000 } })), inTime)
+  }
 )
 
 it.effect(

@@ -38,6 +38,12 @@ export class StateFaults {
     )
   }
 
+  /** Returns a function that lists the damage that has stood at any time from now until it is called. */
+  from(): () => ReadonlyArray<Damage> {
+    const [standing, count] = [this.standing, this.all.length]
+    return () => [...standing, ...this.all.slice(count)]
+  }
+
   /** Flips a bit in a random row, or in this row of `kv`. Does nothing if the state has no such row. */
   flip(name: string, kind: (typeof flips)[number], storedKey?: string): void {
     const { world } = this

@@ -20,6 +20,12 @@ export class OneLeaderPerTerm {
     return this.leaders.get(term)
   }
 
+  /** Returns a function that lists the newest leader of now, and those that follow until it is called. */
+  from(): () => ReadonlyArray<string> {
+    const first = Math.max(0, ...this.leaders.keys())
+    return () => [...this.leaders].flatMap(([term, name]) => (term >= first ? [name] : []))
+  }
+
   get count(): number {
     return this.leaders.size
   }

@@ -34,6 +34,10 @@ export class ClaimsHold {
     history.listeners.push((before, after) => this.changed(before, after))
   }
 
+  wasSent(tag: Operations.Tag): boolean {
+    return this.calls.some((call) => call.tag === tag)
+  }
+
   /** Whether a request of this operation is running, or has an unknown outcome. */
   isOpen(tag: Operations.Tag): boolean {
     return this.calls.some((call) => call.tag === tag && call.endedAt === Number.POSITIVE_INFINITY)

@@ -1,6 +1,11 @@
 /** The features keep their guarantees when they run together (SPEC §19). */
+import * as Effect from "effect/Effect"
 import { afterAll, expect, it } from "vitest"
+import { SessionId } from "../../../src/domain/log/Request.ts"
+import type { StoredTable } from "../../../src/domain/names/StoredRows.ts"
+import { gatheredKey, sessionKey } from "../../../src/domain/session/SessionRecord.ts"
 import * as Plan from "./Plan.ts"
+import * as Quota from "./Quota.ts"
 import { missingOf } from "./StoryCampaign.ts"
 import { StoryThread } from "./StoryThread.ts"
 
@@ -26,6 +31,20 @@ it("a simulated cluster with a quota can be encrypted, and also fills its store"
   const { on, program } = Plan.of({ seed, schedule: 0 }, {})
   expect([on, program.founding?.isSealed]).toEqual([new Set(["expiry", "quota"]), false])
   expect(await thread.reachedBy(seed)).toEqual(expect.arrayContaining(["cutover", "full store"]))
+})
+
+it("the check of the quota excuses a put only if a leader has a damaged row of that client's session", () => {
+  const [own, other] = [SessionId.make("ab".repeat(16)), SessionId.make("cd".repeat(16))]
+  const filler = new Quota.Filler()
+  filler.observer({ name: "n2", tag: "KvOpenSession", payload: { sessionId: own } }, Effect.void)
+  const excuses = (key: Buffer, { name = "n1", table = "sessions" as StoredTable } = {}) =>
+    filler.excuses({ key: key.toString("latin1"), name, table }, ["n1"])
+  expect([excuses(sessionKey(own)), excuses(gatheredKey(own))]).toEqual([true, true])
+  expect([
+    excuses(sessionKey(other)),
+    excuses(sessionKey(own), { name: "n2" }),
+    excuses(sessionKey(own), { table: "kv" })
+  ]).toEqual([false, false, false])
 })
 
 it("the simulator reports an administrative procedure that completed in none of its runs, but only after 200 seeds or more", () => {

@@ -114,18 +114,38 @@ const begin = Effect.fnUntraced(function* (world: World, plan: Plan.Plan) {
   const { names, rpc } = world
   const clocks = new WallClocks(world)
   const stage = yield* found(world, plan)
-  const way = yield* plan.on.has("leaderWay") ? rpc.wayToLeader(names) : rpc.wayTo(names)
+  const quota = plan.on.has("quota") ? new Quota.Filler() : undefined
+  const way = yield* plan.on.has("leaderWay")
+    ? rpc.wayToLeader(names, quota?.observer)
+    : rpc.wayTo(names, quota?.observer)
   const transport = Layer.succeed(ClientTransport, { way, deadlineMillis: 10_000 })
-  const playing = KvStore.use((store) => play(new Scene(stage, store, plan.isAlone), plan, clocks))
+  const playing = KvStore.use((store) =>
+    play(new Scene(stage, store, plan.isAlone), plan, { clocks, quota })
+  )
   yield* Effect.provide(playing, Layer.provide(KvStoreClient.layer, transport))
 }, Effect.scoped)
+
+/** Returns the newest revision that a grant may have dropped, by starting the history again (SPEC §22). */
+function hiddenByGrants({ claims, history, world }: Stage): number {
+  if (!claims.wasSent("AccessAdd")) return -1
+  if (claims.isOpen("AccessAdd")) return Number.POSITIVE_INFINITY
+  const states = [
+    history.now,
+    ...world.cluster.openNames.map((name) => world.cluster.applier(name))
+  ]
+  return Math.max(...states.map((state) => state.history?.since ?? 0)) - 1
+}
 
 type Actor = Effect.Effect<unknown, unknown, KvStore>
 
 const together = (actors: ReadonlyArray<Actor | false | undefined>): Actor =>
   Effect.forEach(actors, (actor) => actor || Effect.void, { concurrency: "unbounded" })
 
-const play = Effect.fnUntraced(function* (scene: Scene, plan: Plan.Plan, clocks: WallClocks) {
+const play = Effect.fnUntraced(function* (
+  scene: Scene,
+  plan: Plan.Plan,
+  { clocks, quota }: { readonly clocks: WallClocks; readonly quota: Quota.Filler | undefined }
+) {
   const { stage, world } = scene
   const { damage, on, situation, theme } = plan
   yield* Effect.sleep(200)
@@ -134,9 +154,10 @@ const play = Effect.fnUntraced(function* (scene: Scene, plan: Plan.Plan, clocks:
   // A long history makes a run several times slower, so only `--purge` has one.
   const purging = on.has("purge") && (yield* Erasure.prepare(stage, theme === Erasure.theme))
   const expiry = on.has("expiry") ? yield* Episodes.prepare(scene, clocks) : undefined
-  // This history is so long that only a purge drops a revision.
+  // This history is so long that only a purge or a grant drops a revision.
   const watchers = new Watchers(world, { bytesKept: 2 ** 24, restMillis: 1_000 })
-  watchers.purgedRevision = () => stage.history.now.purge?.revision ?? -1
+  watchers.droppedRevision = () =>
+    Math.max(stage.history.now.purge?.revision ?? -1, hiddenByGrants(stage))
   yield* scene.caughtUp
   yield* Effect.forkChild(scene.supervisor)
   const clients = yield* Effect.forkChild(
@@ -159,7 +180,7 @@ const play = Effect.fnUntraced(function* (scene: Scene, plan: Plan.Plan, clocks:
     purging || operating,
     isUndirected && stories[damage](scene),
     expiry?.faults,
-    on.has("quota") && Quota.fill(world)
+    quota?.fill(scene)
   ])
   stage.faults.isOver = true
   scene.crashCount = 0
