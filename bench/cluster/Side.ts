@@ -31,16 +31,19 @@ export interface Measured {
   readonly firstFailure?: string | undefined
 }
 
-/** Returns the median of each figure. Errors are summed, because a median would hide those of a single round. */
-export const summarise = <Round extends Measured>(rounds: ReadonlyArray<Round>): Round => ({
-  ...(Object.fromEntries(
-    Object.entries(rounds[0]!)
-      .filter(([, figure]) => typeof figure === "number")
-      .map(([field]) => [field, summaryOf(rounds.map((round) => Reflect.get(round, field))).median])
-  ) as unknown as Round),
-  errors: rounds.reduce((sum, { errors }) => sum + errors, 0),
-  firstFailure: rounds.find(({ errors }) => errors > 0)?.firstFailure
-})
+/** Returns the median of each figure. Errors are summed, because a median would hide those of one round. */
+export function summarise<Round extends Measured>(rounds: ReadonlyArray<Round>): Round {
+  const medians = Object.entries(rounds[0]!).flatMap(([field, figure]) =>
+    typeof figure === "number"
+      ? [[field, summaryOf(rounds.map((round) => Number(round[field as keyof Round]))).median]]
+      : []
+  )
+  return {
+    ...Object.fromEntries(medians),
+    errors: rounds.reduce((sum, { errors }) => sum + errors, 0),
+    firstFailure: rounds.find(({ errors }) => errors > 0)?.firstFailure
+  }
+}
 
 export interface Side<L = Load> {
   readonly name: string
