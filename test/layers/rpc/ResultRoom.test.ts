@@ -17,6 +17,9 @@ import { inTime } from "../../support/FrontedCluster.ts"
 import { text } from "../../support/NodeCalls.ts"
 import { quietNode } from "../../support/QuietNode.ts"
 
+type Rpc = Effect.Success<OwnNode["Service"]["connect"]>
+type Request = (rpc: Rpc) => Effect.Effect<unknown, { readonly _tag: string }>
+
 const mebibyte = 2 ** 20
 const putOf = (value: string) => ({ _tag: "Put", key: text("k"), value: text(value) }) as const
 
@@ -27,7 +30,8 @@ const busyNode = Effect.fnUntraced(function* (
   const disk = new MemoryDisk()
   const node = yield* Layer.build(quietNode(disk))
   const store = Context.get(node, KvStore)
-  const rpc = yield* Context.get(node, OwnNode).connect
+  // A frame is served in the context of its connection, so each request connects with its own budget.
+  const { connect } = Context.get(node, OwnNode)
   yield* inTime(store.put(text("large"), new Uint8Array(100_000)))
   const budget = new ByteBudget({ connection: mebibyte, node: mebibyte })
   const spare = new ByteBudget({ connection: mebibyte, node: mebibyte })
@@ -36,11 +40,8 @@ const busyNode = Effect.fnUntraced(function* (
   yield* other.take(mebibyte)
   const connection = new ConnectionBudget()
   /** Starts a request, which ends with "applied" or the tag of its failure. */
-  const send = (
-    request: Effect.Effect<unknown, { readonly _tag: string }>,
-    written = new RequestRoom(budget, connection)
-  ) =>
-    request.pipe(
+  const send = (request: Request, written = new RequestRoom(budget, connection)) =>
+    Effect.flatMap(connect, request).pipe(
       Effect.ensuring(Effect.sync(() => written.settle(0))),
       Effect.provideService(ResponseBudget, {
         ...endlessRooms,
@@ -52,13 +53,15 @@ const busyNode = Effect.fnUntraced(function* (
       start,
       Effect.tap(settled)
     )
-  const frameOf = (command: KvFrame.Write["command"]) =>
-    Effect.flatMap(
-      rpc.KvWriteAll({
-        writes: [{ command, content: KvFrame.contentOf(command), session: undefined }]
-      }),
-      ({ answers: [answer] }) => (answer instanceof Error ? Effect.fail(answer) : Effect.void)
-    )
+  const frameOf =
+    (command: KvFrame.Write["command"]): Request =>
+    (rpc) =>
+      Effect.flatMap(
+        rpc.KvWriteAll({
+          writes: [{ command, content: KvFrame.contentOf(command), session: undefined }]
+        }),
+        ({ answers: [answer] }) => (answer instanceof Error ? Effect.fail(answer) : Effect.void)
+      )
   return {
     budget,
     disk,
@@ -73,7 +76,7 @@ const busyNode = Effect.fnUntraced(function* (
         onSuccess: [putOf(value), { _tag: "Get", key: text(key) }],
         onFailure: []
       } as const
-      return send(kind === "a frame" ? frameOf({ _tag: "Txn", ...txn }) : rpc.KvTxn(txn))
+      return send(kind === "a frame" ? frameOf({ _tag: "Txn", ...txn }) : (rpc) => rpc.KvTxn(txn))
     }
   }
 })
