@@ -11,7 +11,6 @@
  * Proof: `AppliedRecord.test.ts`.
  */
 import type * as Outcome from "effect/Result"
-import { ByteReader } from "../bytes/ByteReader.ts"
 import { ByteWriter } from "../bytes/ByteWriter.ts"
 import type { RecordCorrupted } from "../bytes/Errors.ts"
 import * as Record from "../bytes/Record.ts"
@@ -49,12 +48,11 @@ export const decode = (
   groupId: GroupId,
   bytes: Uint8Array
 ): Outcome.Result<AppliedRecord, RecordCorrupted> =>
-  Record.decodeAs(identity(groupId), bytes, (body) => {
-    const reader = new ByteReader("applied record", body)
+  Record.decodeAs(identity(groupId), bytes, (reader) => {
     reader.version(version)
     const index = reader.u64() as LogIndex
     const term = reader.u64() as Term
     const revision = reader.within("u64", 0, Limits.revisionMax) as Revision
     const sidecarChecksum = reader.u32()
-    return reader.end({ index, term, revision, sidecarChecksum })
+    return { index, term, revision, sidecarChecksum }
   })

@@ -9,7 +9,6 @@
  * length(2) ‖ from`. The field `table` is 1 for `kv`, 2 for `sessions` and 3 for `history`.
  */
 import type * as Result from "effect/Result"
-import { ByteReader } from "../bytes/ByteReader.ts"
 import { ByteWriter } from "../bytes/ByteWriter.ts"
 import type { RecordCorrupted } from "../bytes/Errors.ts"
 import * as Record from "../bytes/Record.ts"
@@ -72,8 +71,7 @@ export const decode = (
   groupId: GroupId,
   record: Uint8Array
 ): Result.Result<Resealing, RecordCorrupted> =>
-  Record.decodeAs(identityOf(groupId), record, (body) => {
-    const reader = new ByteReader("resealing", body)
+  Record.decodeAs(identityOf(groupId), record, (reader) => {
     reader.version(version)
     const keyId = reader.within("u32", 1, 0xffffffff) as KeyId
     const begunIndex = reader.u64() as LogIndex
@@ -83,12 +81,12 @@ export const decode = (
     const table = tables[reader.choice(1, tables.length, "unknownTag") - 1]!
     // Copy the key, because it outlives the record's buffer.
     const from = Uint8Array.from(reader.block("u16", 0, keyBytesMax + 1))
-    return reader.end({
+    return {
       keyId,
       begunIndex,
       endedIndex,
       clearUntil,
       seenCount,
       next: { table, from }
-    })
+    }
   })

@@ -8,7 +8,6 @@
  * Shape, with sizes in bytes: `version 0x01 ‖ storage(8) ‖ raft(8)`.
  */
 import type * as Result from "effect/Result"
-import { ByteReader } from "../bytes/ByteReader.ts"
 import { ByteWriter } from "../bytes/ByteWriter.ts"
 import type { RecordCorrupted } from "../bytes/Errors.ts"
 import * as Record from "../bytes/Record.ts"
@@ -34,9 +33,8 @@ export const decode = (
   groupId: GroupId,
   record: Uint8Array
 ): Result.Result<Seals, RecordCorrupted> =>
-  Record.decodeAs(identityOf(groupId), record, (body) => {
-    const reader = new ByteReader("count of encrypted items", body)
+  Record.decodeAs(identityOf(groupId), record, (reader) => {
     reader.version(version)
     const storage = reader.u64()
-    return reader.end({ storage, raft: reader.u64() })
+    return { storage, raft: reader.u64() }
   })

@@ -16,7 +16,7 @@ import { crc32 } from "node:zlib"
 import * as Result from "effect/Result"
 import type { GroupId } from "../Ids.ts"
 import { invariant } from "../Invariant.ts"
-import { asBuffer, type Decoded } from "./ByteReader.ts"
+import { asBuffer, ByteReader } from "./ByteReader.ts"
 import { RecordCorrupted } from "./Errors.ts"
 
 /** The label of a record, such as `"hardState"`, and its Raft group. A label is ASCII without NUL. */
@@ -49,15 +49,16 @@ export function decode(
     : corrupted(identity, "checksumMismatch")
 }
 
-/** Verifies a record and decodes its body. Fails with `malformed` if `decodeBody` refuses the body. */
+/** Verifies a record and reads its body. Fails with `malformed` if `read` refuses it or leaves bytes over. */
 export function decodeAs<A>(
   identity: Identity,
   record: Uint8Array,
-  decodeBody: (body: Buffer) => Decoded<A>
+  read: (reader: ByteReader) => A
 ): Result.Result<A, RecordCorrupted> {
   const body = decode(identity, record)
   if (Result.isFailure(body)) return Result.fail(body.failure)
-  const value = decodeBody(body.success)
+  const reader = new ByteReader(identity.label, body.success)
+  const value = reader.end(read(reader))
   return Result.isFailure(value) ? corrupted(identity, "malformed") : Result.succeed(value.success)
 }
 

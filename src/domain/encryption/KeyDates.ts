@@ -88,8 +88,7 @@ export const decode = (
   groupId: GroupId,
   record: Uint8Array
 ): Result.Result<KeyDates, RecordCorrupted> =>
-  Record.decodeAs(identityOf(groupId), record, (body) => {
-    const reader = new ByteReader("dates of keys", body)
+  Record.decodeAs(identityOf(groupId), record, (reader) => {
     reader.version(version)
     const dates = new Map<KeyId, number>()
     let last = 0
@@ -97,5 +96,5 @@ export const decode = (
       last = reader.within("u32", last + 1, 0xffffffff)
       dates.set(last as KeyId, reader.u64())
     }
-    return reader.end(dates)
+    return dates
   })

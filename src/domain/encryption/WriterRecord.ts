@@ -15,7 +15,7 @@
  *   lastEpoch(2) ‖ openingId(16) ‖ checksum(4)`
  */
 import * as Result from "effect/Result"
-import { asBuffer, ByteReader, type Decoded } from "../bytes/ByteReader.ts"
+import { asBuffer, ByteReader } from "../bytes/ByteReader.ts"
 import { ByteWriter } from "../bytes/ByteWriter.ts"
 import type { RecordCorrupted } from "../bytes/Errors.ts"
 import * as Record from "../bytes/Record.ts"
@@ -55,7 +55,7 @@ export function decodeTable(
   const rows: Array<WriterRegistry.Row> = []
   for (const { key, value } of records) {
     const identity = identityOf(groupId, key)
-    const decoded = Record.decodeAs(identity, value, (body) => decodeRecord(key, body))
+    const decoded = Record.decodeAs(identity, value, (reader) => readRecord(key, reader))
     if (Result.isFailure(decoded)) return Result.fail(decoded.failure)
     if ("keyId" in decoded.success) rows.push(decoded.success)
     else writers.push(decoded.success)
@@ -83,22 +83,20 @@ function rowRecord(groupId: GroupId, row: WriterRegistry.Row): TableRecord {
   return { key, value: Record.encode(identityOf(groupId, key), body) }
 }
 
-function decodeRecord(
+function readRecord(
   key: Uint8Array,
-  body: Buffer
-): Decoded<WriterRegistry.Writer | WriterRegistry.Row> {
+  reader: ByteReader
+): WriterRegistry.Writer | WriterRegistry.Row {
   const keyReader = new ByteReader("key of a writer record", key)
   const isRow = keyReader.within("u8", prefixes.writer, prefixes.row) === prefixes.row
   const keyId = (isRow ? keyReader.within("u32", 1, 0xffffffff) : 0) as KeyId
   const writerId = keyReader.within("u16", 1, Limits.writerIdMax) as WriterId
   const decodedKey = keyReader.end({ keyId, writerId })
-  if (Result.isFailure(decodedKey)) return Result.fail(decodedKey.failure)
-
-  const reader = new ByteReader("writer record", body)
+  if (Result.isFailure(decodedKey)) reader.refuse(decodedKey.failure.reason)
   reader.version(version)
   return isRow
-    ? reader.end({ keyId, writerId, ...readEpochs(reader) })
-    : reader.end({ writerId, ...WriterIdentity.read(reader) })
+    ? { keyId, writerId, ...readEpochs(reader) }
+    : { writerId, ...WriterIdentity.read(reader) }
 }
 
 const writeEpochs = (writer: ByteWriter, row: WriterRegistry.Row): ByteWriter =>

@@ -12,7 +12,7 @@
  * The rows from `0x03` on belong to `expiry/DeadlineIndex`.
  */
 import * as Result from "effect/Result"
-import { asBuffer, ByteReader } from "../bytes/ByteReader.ts"
+import { asBuffer } from "../bytes/ByteReader.ts"
 import { ByteWriter } from "../bytes/ByteWriter.ts"
 import type { RecordCorrupted } from "../bytes/Errors.ts"
 import * as Record from "../bytes/Record.ts"
@@ -74,10 +74,9 @@ export const encodeCount = (groupId: GroupId, count: number): Buffer =>
   Record.encode(identityOf(groupId, countKey), ByteWriter.allocate(5).u8(version).u32(count).done())
 
 export const decodeCount = (groupId: GroupId, record: Uint8Array): Decoded<number> =>
-  Record.decodeAs(identityOf(groupId, countKey), record, (body) => {
-    const reader = new ByteReader("count of leases", body)
+  Record.decodeAs(identityOf(groupId, countKey), record, (reader) => {
     reader.version(version)
-    return reader.end(reader.u32())
+    return reader.u32()
   })
 
 export const encodeLease = (
@@ -93,11 +92,10 @@ export const encodeLease = (
 }
 
 export const decodeLease = (groupId: GroupId, { key, value }: Row): Decoded<Lease> =>
-  Record.decodeAs(identityOf(groupId, key), value, (body) => {
-    const reader = new ByteReader("lease", body)
+  Record.decodeAs(identityOf(groupId, key), value, (reader) => {
     const isTimed = reader.versionUpTo(timedVersion) === timedVersion
     const lease = { ttlMillis: reader.u64(), keyCount: reader.u32() }
-    return reader.end(isTimed ? { ...lease, remainingMillis: reader.u64() } : lease)
+    return isTimed ? { ...lease, remainingMillis: reader.u64() } : lease
   })
 
 /** Verifies the checksum of a record. A row that names a user's key has no checksum, and passes. */

@@ -6,7 +6,6 @@
  * Proof: `HardStateRecord.test.ts`.
  */
 import type * as Result from "effect/Result"
-import { ByteReader, type Decoded } from "../bytes/ByteReader.ts"
 import { ByteWriter } from "../bytes/ByteWriter.ts"
 import type { RecordCorrupted } from "../bytes/Errors.ts"
 import * as Record from "../bytes/Record.ts"
@@ -30,12 +29,9 @@ export const decode = (
   groupId: GroupId,
   record: Uint8Array
 ): Result.Result<HardState, RecordCorrupted> =>
-  Record.decodeAs({ label, groupId }, record, decodeBody)
-
-function decodeBody(body: Buffer): Decoded<HardState> {
-  const reader = new ByteReader("hard state", body)
-  const term = reader.u64() as Term
-  const vote = reader.u64() as MemberId
-  const commit = reader.u64() as LogIndex
-  return reader.end({ term, vote: vote === 0 ? undefined : vote, commit })
-}
+  Record.decodeAs({ label, groupId }, record, (reader) => {
+    const term = reader.u64() as Term
+    const vote = reader.u64() as MemberId
+    const commit = reader.u64() as LogIndex
+    return { term, vote: vote === 0 ? undefined : vote, commit }
+  })

@@ -16,7 +16,7 @@
  * - `peerCount(4)`, then `incarnation(16) ‖ bootCount(8) ‖ openingId(16)` for each peer, ascending
  */
 import type * as Result from "effect/Result"
-import { ByteReader, type Decoded } from "../bytes/ByteReader.ts"
+import type { ByteReader } from "../bytes/ByteReader.ts"
 import { ByteWriter } from "../bytes/ByteWriter.ts"
 import type { RecordCorrupted } from "../bytes/Errors.ts"
 import * as Record from "../bytes/Record.ts"
@@ -90,19 +90,16 @@ export const decode = (
   groupId: GroupId,
   record: Uint8Array
 ): Result.Result<LocalRecord, RecordCorrupted> =>
-  Record.decodeAs(identity(groupId), record, (body) => decodeBody(groupId, body))
-
-function decodeBody(groupId: GroupId, body: Buffer): Decoded<LocalRecord> {
-  const reader = new ByteReader("local record", body)
-  reader.version(version)
-  const isAdmitted = reader.choice(0, 1, "unknownFlag") === 1
-  const admitted = isAdmitted ? readAdmitted(reader) : undefined
-  const bootCount = reader.u64()
-  const { incarnation, nodeName } = WriterIdentity.read(reader)
-  const epochs = readEpochs(reader)
-  const peers = readPeers(reader)
-  return reader.end({ nodeName, incarnation, groupId, admitted, bootCount, epochs, peers })
-}
+  Record.decodeAs(identity(groupId), record, (reader) => {
+    reader.version(version)
+    const isAdmitted = reader.choice(0, 1, "unknownFlag") === 1
+    const admitted = isAdmitted ? readAdmitted(reader) : undefined
+    const bootCount = reader.u64()
+    const { incarnation, nodeName } = WriterIdentity.read(reader)
+    const epochs = readEpochs(reader)
+    const peers = readPeers(reader)
+    return { nodeName, incarnation, groupId, admitted, bootCount, epochs, peers }
+  })
 
 const readAdmitted = (reader: ByteReader): AdmittedAs => ({
   clusterId: reader.hex128() as ClusterId,

@@ -6,7 +6,6 @@
  * Proof: `SnapshotPointerRecord.test.ts`.
  */
 import type * as Result from "effect/Result"
-import { ByteReader, type Decoded } from "../bytes/ByteReader.ts"
 import { ByteWriter } from "../bytes/ByteWriter.ts"
 import type { RecordCorrupted } from "../bytes/Errors.ts"
 import * as Record from "../bytes/Record.ts"
@@ -30,13 +29,10 @@ export const decode = (
   groupId: GroupId,
   record: Uint8Array
 ): Result.Result<SnapshotPointer, RecordCorrupted> =>
-  Record.decodeAs({ label, groupId }, record, decodeBody)
-
-function decodeBody(body: Buffer): Decoded<SnapshotPointer> {
-  const reader = new ByteReader("snapshot pointer", body)
-  const index = reader.u64() as LogIndex
-  const term = reader.u64() as Term
-  const cutover = reader.within("u64", 0, index) as LogIndex
-  const generation = reader.u64() as StateGeneration
-  return reader.end({ index, term, cutover, generation })
-}
+  Record.decodeAs({ label, groupId }, record, (reader) => {
+    const index = reader.u64() as LogIndex
+    const term = reader.u64() as Term
+    const cutover = reader.within("u64", 0, index) as LogIndex
+    const generation = reader.u64() as StateGeneration
+    return { index, term, cutover, generation }
+  })

@@ -16,7 +16,7 @@
  *   client has used.
  */
 import * as Result from "effect/Result"
-import { asBuffer, ByteReader, type Decoded } from "../bytes/ByteReader.ts"
+import { asBuffer, ByteReader } from "../bytes/ByteReader.ts"
 import { ByteWriter } from "../bytes/ByteWriter.ts"
 import type { RecordCorrupted } from "../bytes/Errors.ts"
 import * as Record from "../bytes/Record.ts"
@@ -100,11 +100,10 @@ function grantRecord(groupId: GroupId, grant: Access.Grant): Buffer {
   return Record.encode(identity, writer.done())
 }
 
-function decodeGrant(body: Uint8Array): Decoded<Access.Grant> {
-  const reader = new ByteReader("access record", body)
+function readGrant(reader: ByteReader): Access.Grant {
   const isPlain = reader.versionUpTo(raised) === plain
   const grant = AccessCommand.readGrant(reader)
-  return reader.end(isPlain ? grant : { ...grant, seen: AccessCommand.readSeen(reader) })
+  return isPlain ? grant : { ...grant, seen: AccessCommand.readSeen(reader) }
 }
 
 /**
@@ -115,7 +114,7 @@ export const decodeHead = (
   groupId: GroupId,
   record: Uint8Array
 ): Result.Result<Pick<Members.Members, "configuration" | "level">, RecordCorrupted> =>
-  Record.decodeAs(identityOf(groupId, configurationKey), record, decodeConfiguration)
+  Record.decodeAs(identityOf(groupId, configurationKey), record, readConfiguration)
 
 /**
  * Decodes the whole table from rows in ascending order. An empty table means that the cluster has not been
@@ -132,18 +131,18 @@ export function decodeTable(
     const { grantCount, ...cluster } = yield* Record.decodeAs(
       identityOf(groupId, first.key),
       first.value,
-      decodeConfiguration
+      readConfiguration
     )
     const byId = new Map<MemberId, Member.Member>()
     const access = new Map<string, Access.Grant>()
     for (const { key, value } of others) {
       if (isGrantKey(key)) {
-        const grant = yield* Record.decodeAs(identityOf(groupId, key), value, decodeGrant)
+        const grant = yield* Record.decodeAs(identityOf(groupId, key), value, readGrant)
         if (!keyOfGrant(grant).equals(key)) yield* misplaced(groupId, key)
         access.set(grant.name, grant)
         continue
       }
-      const member = yield* Record.decodeAs(identityOf(groupId, key), value, decodeMember)
+      const member = yield* Record.decodeAs(identityOf(groupId, key), value, readMember)
       if (!keyOf(member.id).equals(key)) yield* misplaced(groupId, key)
       byId.set(member.id, member)
     }
@@ -178,10 +177,7 @@ function configurationRecord(groupId: GroupId, members: Members.Members): Buffer
   return Record.encode(identityOf(groupId, configurationKey), body)
 }
 
-function decodeConfiguration(
-  body: Uint8Array
-): Decoded<Omit<Members.Members, "access" | "byId"> & { readonly grantCount: number }> {
-  const reader = new ByteReader("configuration record", body)
+function readConfiguration(reader: ByteReader): Omit<Members.Members, "access" | "byId"> & { readonly grantCount: number } {
   const isPlain = reader.versionUpTo(raised) === plain
   const level = isPlain ? Level.first : reader.within("u8", Level.first + 1, Level.newest)
   const grantCount = level < Level.clientGrants ? 0 : reader.within("u16", 0, Limits.grantsMax)
@@ -193,7 +189,7 @@ function decodeConfiguration(
   const nextMemberId = reader.within("u64", 1, Number.MAX_SAFE_INTEGER) as MemberId
   const configuration = MembershipRecord.read(reader)
   const state = { isClosed, isSealedFromStart }
-  return reader.end({ ...state, level, grantCount, clusterKeyId, nextMemberId, configuration })
+  return { ...state, level, grantCount, clusterKeyId, nextMemberId, configuration }
 }
 
 function memberRecord(groupId: GroupId, member: Member.Member): Buffer {
@@ -206,9 +202,8 @@ function memberRecord(groupId: GroupId, member: Member.Member): Buffer {
   return Record.encode(identity, Member.writePinned(writer, member).done())
 }
 
-function decodeMember(body: Uint8Array): Decoded<Member.Member> {
-  const reader = new ByteReader("member record", body)
-  return reader.end(Member.readVersion(reader, reader.versionUpTo(joining)))
+function readMember(reader: ByteReader): Member.Member {
+  return Member.readVersion(reader, reader.versionUpTo(joining))
 }
 
 /** Returns the error for a record whose content does not match the table key that it is stored under. */

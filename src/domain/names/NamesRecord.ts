@@ -7,7 +7,6 @@
  * Proof: `NamesRecord.test.ts`.
  */
 import type * as Result from "effect/Result"
-import { ByteReader } from "../bytes/ByteReader.ts"
 import { ByteWriter } from "../bytes/ByteWriter.ts"
 import type { RecordCorrupted } from "../bytes/Errors.ts"
 import * as Record from "../bytes/Record.ts"
@@ -60,10 +59,9 @@ export const decode = (
   groupId: GroupId,
   record: Uint8Array
 ): Result.Result<NamesRecord, RecordCorrupted> =>
-  Record.decodeAs(identityOf(groupId), record, (body) => {
-    const reader = new ByteReader("names record", body)
+  Record.decodeAs(identityOf(groupId), record, (reader) => {
     reader.version(version)
     const salt = reader.bytes(saltBytes)
     const plaintextUntil = reader.u64() as LogIndex
-    return reader.end({ salt, plaintextUntil, envelope: reader.rest() })
+    return { salt, plaintextUntil, envelope: reader.rest() }
   })

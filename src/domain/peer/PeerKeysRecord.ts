@@ -10,7 +10,6 @@
  * 3. the vouchers, in order of arrival
  */
 import type * as Result from "effect/Result"
-import { ByteReader, type Decoded } from "../bytes/ByteReader.ts"
 import { ByteWriter } from "../bytes/ByteWriter.ts"
 import type { RecordCorrupted } from "../bytes/Errors.ts"
 import * as Record from "../bytes/Record.ts"
@@ -38,11 +37,8 @@ export function encode({ told: pins, vouchers }: PeerKeysRecord): Buffer {
 }
 
 export const decode = (bytes: Uint8Array): Result.Result<PeerKeysRecord, RecordCorrupted> =>
-  Record.decodeAs(identity, bytes, decodeBody)
-
-function decodeBody(body: Buffer): Decoded<PeerKeysRecord> {
-  const reader = new ByteReader("peer keys", body)
-  reader.version(version)
-  const pins = PinTable.read(reader)
-  return reader.end({ told: pins, vouchers: Voucher.readAll(reader) })
-}
+  Record.decodeAs(identity, bytes, (reader) => {
+    reader.version(version)
+    const pins = PinTable.read(reader)
+    return { told: pins, vouchers: Voucher.readAll(reader) }
+  })

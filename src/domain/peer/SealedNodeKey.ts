@@ -16,7 +16,6 @@
  * with the AAD label `"N"`.
  */
 import * as Result from "effect/Result"
-import { ByteReader, type Decoded } from "../bytes/ByteReader.ts"
 import { ByteWriter } from "../bytes/ByteWriter.ts"
 import type { RecordCorrupted } from "../bytes/Errors.ts"
 import * as Record from "../bytes/Record.ts"
@@ -94,14 +93,11 @@ export function encode({ clusterId, id, previous, purpose, wrapped }: SealedNode
 }
 
 export const decode = (bytes: Uint8Array): Result.Result<SealedNodeKey, RecordCorrupted> =>
-  Record.decodeAs(identity, bytes, decodeBody)
-
-function decodeBody(body: Buffer): Decoded<SealedNodeKey> {
-  const reader = new ByteReader("encrypted node key", body)
-  reader.version(version)
-  const clusterId = reader.hex128() as ClusterId
-  const id = reader.within("u32", 1, 0xffffffff) as KeyId
-  const wrapped = Buffer.from(reader.block("u16", 1, Limits.wrappedDekBytesMax))
-  const previous = Buffer.from(reader.block("u8", previousBytes, previousBytes))
-  return reader.end({ clusterId, id, purpose: "storage", wrapped, previous })
-}
+  Record.decodeAs(identity, bytes, (reader) => {
+    reader.version(version)
+    const clusterId = reader.hex128() as ClusterId
+    const id = reader.within("u32", 1, 0xffffffff) as KeyId
+    const wrapped = Buffer.from(reader.block("u16", 1, Limits.wrappedDekBytesMax))
+    const previous = Buffer.from(reader.block("u8", previousBytes, previousBytes))
+    return { clusterId, id, purpose: "storage", wrapped, previous }
+  })

@@ -105,10 +105,9 @@ export const encodeCount = (groupId: GroupId, count: number): Buffer =>
   Record.encode(identityOf(groupId, countKey), ByteWriter.allocate(5).u8(version).u32(count).done())
 
 export const decodeCount = (groupId: GroupId, record: Uint8Array): Decoded<number> =>
-  Record.decodeAs(identityOf(groupId, countKey), record, (body) => {
-    const reader = new ByteReader("count of sessions", body)
+  Record.decodeAs(identityOf(groupId, countKey), record, (reader) => {
     reader.version(version)
-    return reader.end(reader.u32())
+    return reader.u32()
   })
 
 export function encodeSession(groupId: GroupId, key: Uint8Array, session: Session): Buffer {
@@ -121,13 +120,12 @@ export function encodeSession(groupId: GroupId, key: Uint8Array, session: Sessio
 export const sessionRecordBytes = sessionBytes + Record.checksumBytes
 
 export const decodeSession = (groupId: GroupId, { key, value }: Row): Decoded<Session> =>
-  Record.decodeAs(identityOf(groupId, key), value, (body) => {
-    const reader = new ByteReader("session", body)
+  Record.decodeAs(identityOf(groupId, key), value, (reader) => {
     reader.version(version)
     const lastIndex = reader.u64() as LogIndex
     const floor = reader.u64()
     const resultCount = reader.u32()
-    return reader.end({ lastIndex, floor, resultCount, resultBytes: reader.u32() })
+    return { lastIndex, floor, resultCount, resultBytes: reader.u32() }
   })
 
 export function encodeResult(groupId: GroupId, key: Uint8Array, result: StoredResult): Buffer {
@@ -145,13 +143,12 @@ export const resultOverheadBytes = resultHeaderBytes + Record.checksumBytes
 
 /** Decodes a result record. The returned `bytes` are a view of the row's value, not a copy. */
 export const decodeResult = (groupId: GroupId, { key, value }: Row): Decoded<StoredResult> =>
-  Record.decodeAs(identityOf(groupId, key), value, (body) => {
-    const reader = new ByteReader("stored result of a write", body)
+  Record.decodeAs(identityOf(groupId, key), value, (reader) => {
     reader.version(version)
     const isSealed = reader.choice(0, 1, "unknownFlag") === 1
     const index = reader.u64() as LogIndex
     const position = reader.u32()
-    return reader.end({ isSealed, index, position, bytes: reader.rest() })
+    return { isSealed, index, position, bytes: reader.rest() }
   })
 
 /**

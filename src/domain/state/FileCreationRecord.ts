@@ -14,7 +14,6 @@
  * Proof: `FileCreationRecord.test.ts`.
  */
 import type * as Result from "effect/Result"
-import { ByteReader } from "../bytes/ByteReader.ts"
 import { ByteWriter } from "../bytes/ByteWriter.ts"
 import type { RecordCorrupted } from "../bytes/Errors.ts"
 import * as Record from "../bytes/Record.ts"
@@ -44,8 +43,7 @@ export const decode = (
   groupId: GroupId,
   record: Uint8Array
 ): Result.Result<LogIndex, RecordCorrupted> =>
-  Record.decodeAs(identity(environment, groupId), record, (body) => {
-    const reader = new ByteReader("written anew", body)
+  Record.decodeAs(identity(environment, groupId), record, (reader) => {
     reader.version(version)
-    return reader.end(reader.u64() as LogIndex)
+    return reader.u64() as LogIndex
   })

@@ -6,7 +6,6 @@
  * `version 0x01 ‖ stage(1) ‖ revision(8) ‖ begunIndex(8) ‖ endedIndex(8) ‖ graceMillis(4)`.
  */
 import type * as Result from "effect/Result"
-import { ByteReader } from "../bytes/ByteReader.ts"
 import { ByteWriter } from "../bytes/ByteWriter.ts"
 import type { RecordCorrupted } from "../bytes/Errors.ts"
 import * as Record from "../bytes/Record.ts"
@@ -49,14 +48,13 @@ export const decode = (
   groupId: GroupId,
   record: Uint8Array
 ): Result.Result<Purge, RecordCorrupted> =>
-  Record.decodeAs(identityOf(groupId), record, (body) => {
-    const reader = new ByteReader("purge", body)
+  Record.decodeAs(identityOf(groupId), record, (reader) => {
     reader.version(version)
-    return reader.end({
+    return {
       stage: stages[reader.choice(1, stages.length, "unknownTag") - 1]!,
       revision: reader.within("u64", 0, Limits.revisionMax) as Revision,
       begunIndex: reader.u64() as LogIndex,
       endedIndex: reader.u64() as LogIndex,
       graceMillis: reader.u32()
-    })
+    }
   })

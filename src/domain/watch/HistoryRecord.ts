@@ -11,7 +11,7 @@
  *   askedIndex(8)`
  */
 import * as Result from "effect/Result"
-import { asBuffer, ByteReader } from "../bytes/ByteReader.ts"
+import { asBuffer } from "../bytes/ByteReader.ts"
 import { ByteWriter } from "../bytes/ByteWriter.ts"
 import type { RecordCorrupted } from "../bytes/Errors.ts"
 import * as Record from "../bytes/Record.ts"
@@ -52,14 +52,13 @@ export const decode = (
   groupId: GroupId,
   record: Uint8Array
 ): Result.Result<History, RecordCorrupted> =>
-  Record.decodeAs(identityOf(groupId), record, (body) => {
-    const reader = new ByteReader("history", body)
+  Record.decodeAs(identityOf(groupId), record, (reader) => {
     reader.version(version)
     const oldest = reader.within("u64", 1, Limits.revisionMax + 1) as Revision
     const since = reader.within("u64", oldest, Limits.revisionMax + 1) as Revision
     const bytes = reader.u64()
     const bytesMax = reader.u64()
-    return reader.end({ oldest, since, bytes, bytesMax, askedIndex: reader.u64() as LogIndex })
+    return { oldest, since, bytes, bytesMax, askedIndex: reader.u64() as LogIndex }
   })
 
 /** The row value that marks a removed key. */

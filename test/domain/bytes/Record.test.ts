@@ -1,7 +1,6 @@
 import { describe, expect, it } from "@effect/vitest"
 import * as Result from "effect/Result"
 import * as Schema from "effect/Schema"
-import { ByteReader } from "../../../src/domain/bytes/ByteReader.ts"
 import * as Record from "../../../src/domain/bytes/Record.ts"
 import { GroupId } from "../../../src/domain/Ids.ts"
 import { bytesOf, describeTotalDecoder, failureOf, flippedBits, hex } from "./Decoding.ts"
@@ -52,7 +51,7 @@ describe("a checksummed Record", () => {
   })
 
   it("is reported as malformed if its checksum is valid but its body cannot be decoded", () => {
-    const read = Record.decodeAs(identity, golden, (body) => new ByteReader("sample", body).end(1))
+    const read = Record.decodeAs(identity, golden, () => 1)
     expect(failureOf(read)).toMatchObject({ record: "label", reason: "malformed" })
     expect(failureOf(Record.decode(identity, hex("000000")))).toMatchObject({ reason: "truncated" })
   })
