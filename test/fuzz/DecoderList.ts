@@ -36,6 +36,7 @@ export const decoders: ReadonlyArray<Decoder> = [
 /** Modules that match the test's pattern but are not fuzzed, each with the reason. */
 export const others: Readonly<Record<string, string>> = {
   "domain/bytes/ByteReader.ts": "the cursor of all decoders, run by each of them",
+  "domain/bytes/CommandBody.ts": "the first two bytes of a command, read by each decoder of one",
   "domain/api/TimeoutHeader.ts": "one call of Number, and any text gives a valid time-out",
   "domain/access/CallerHeader.ts":
     "accepts any text: an unreadable header means an anonymous caller",

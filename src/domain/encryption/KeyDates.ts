@@ -11,11 +11,11 @@
  * - the command's payload: `0x0c ‖ 0x01 ‖ createdMillis(8) ‖ count(2)`, then `keyId(4)` for each key
  * - the record: `version 0x01 ‖ count(2)`, then `keyId(4) ‖ createdMillis(8)` for each key, ascending by id
  */
-import * as Result from "effect/Result"
-import { ByteReader } from "../bytes/ByteReader.ts"
+
+import type * as Result from "effect/Result"
 import { ByteWriter } from "../bytes/ByteWriter.ts"
-import type { Malformed, RecordCorrupted } from "../bytes/Errors.ts"
-import { UnknownOpcode } from "../bytes/Errors.ts"
+import * as CommandBody from "../bytes/CommandBody.ts"
+import type { RecordCorrupted } from "../bytes/Errors.ts"
 import * as Record from "../bytes/Record.ts"
 import type { GroupId, KeyId } from "../Ids.ts"
 
@@ -57,20 +57,13 @@ export const encodeCommand = ({ createdMillis, keyIds }: Omit<DateKeys, "_tag">)
   return writer.done()
 }
 
-export function decodeCommand(
-  body: Uint8Array
-): Result.Result<DateKeys, Malformed | UnknownOpcode> {
-  const reader = new ByteReader("dates of keys", body)
-  reader.choice(opcode, opcode, "unknownTag")
-  const actualSubTag = reader.u8()
-  if (body.length > 1 && actualSubTag !== subTag) {
-    return Result.fail(new UnknownOpcode({ opcode, subTag: actualSubTag }))
-  }
-  const createdMillis = reader.u64()
-  const count = reader.count("u16", 4)
-  const keyIds = Array.from({ length: count }, () => reader.within("u32", 1, 0xffffffff) as KeyId)
-  return reader.end({ _tag: "DateKeys", createdMillis, keyIds })
-}
+export const decodeCommand = (body: Uint8Array): CommandBody.Decoded<DateKeys> =>
+  CommandBody.decode({ name: "dates of keys", opcode, subTags: { subTag } }, body, (reader) => {
+    const createdMillis = reader.u64()
+    const count = reader.count("u16", 4)
+    const keyIds = Array.from({ length: count }, () => reader.within("u32", 1, 0xffffffff) as KeyId)
+    return { _tag: "DateKeys", createdMillis, keyIds }
+  })
 
 const identityOf = (groupId: GroupId): Record.Identity => ({ label: "sidecar/keyDates", groupId })
 

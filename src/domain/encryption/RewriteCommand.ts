@@ -10,11 +10,9 @@
  * - the start of a rewrite: `0x09 ‖ 0x01 ‖ keyId(4)`
  * - one step: `0x09 ‖ 0x02 ‖ keyId(4) ‖ rowsMax(4) ‖ bytesMax(4)`
  */
-import * as Result from "effect/Result"
-import { ByteReader } from "../bytes/ByteReader.ts"
+
 import { ByteWriter } from "../bytes/ByteWriter.ts"
-import type { Malformed } from "../bytes/Errors.ts"
-import { UnknownOpcode } from "../bytes/Errors.ts"
+import * as CommandBody from "../bytes/CommandBody.ts"
 import type { KeyId } from "../Ids.ts"
 
 /** Begins a rewrite of the whole state under this storage key. */
@@ -66,20 +64,10 @@ export const encode = (command: RewriteCommand): Buffer =>
         .u32(command.bytesMax)
         .done()
 
-export function decode(body: Uint8Array): Result.Result<RewriteCommand, Malformed | UnknownOpcode> {
-  const reader = new ByteReader("reseal command", body)
-  reader.choice(opcode, opcode, "unknownTag")
-  const subTag = reader.u8()
-  if (body.length > 1 && subTag !== subTags.begin && subTag !== subTags.step) {
-    return Result.fail(new UnknownOpcode({ opcode, subTag }))
-  }
-  const keyId = reader.within("u32", 1, 0xffffffff) as KeyId
-  if (subTag === subTags.begin) return reader.end({ _tag: "BeginReseal", keyId })
-  const rowsMax = reader.within("u32", 1, 0xffffffff)
-  return reader.end({
-    _tag: "Reseal",
-    keyId,
-    rowsMax,
-    bytesMax: reader.within("u32", 1, 0xffffffff)
+export const decode = (body: Uint8Array): CommandBody.Decoded<RewriteCommand> =>
+  CommandBody.decode({ name: "reseal command", opcode, subTags }, body, (reader, subTag) => {
+    const keyId = reader.within("u32", 1, 0xffffffff) as KeyId
+    if (subTag === subTags.begin) return { _tag: "BeginReseal", keyId }
+    const rowsMax = reader.within("u32", 1, 0xffffffff)
+    return { _tag: "Reseal", keyId, rowsMax, bytesMax: reader.within("u32", 1, 0xffffffff) }
   })
-}

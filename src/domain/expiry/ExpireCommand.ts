@@ -5,11 +5,8 @@
  * Proof: `DeadlineIndex.test.ts`.
  */
 
-import * as Result from "effect/Result"
-import { ByteReader } from "../bytes/ByteReader.ts"
 import { ByteWriter } from "../bytes/ByteWriter.ts"
-import type { Malformed } from "../bytes/Errors.ts"
-import { UnknownOpcode } from "../bytes/Errors.ts"
+import * as CommandBody from "../bytes/CommandBody.ts"
 import * as Limits from "../Limits.ts"
 import type { Deadline } from "./DeadlineIndex.ts"
 
@@ -30,16 +27,13 @@ export function encode({ deadlines }: Expire): Buffer {
   return writer.done()
 }
 
-export function decode(body: Uint8Array): Result.Result<Expire, Malformed | UnknownOpcode> {
-  const reader = new ByteReader("command that expires keys", body)
-  reader.choice(opcode, opcode, "unknownTag")
-  const actualSubTag = reader.u8()
-  if (body.length > 1 && actualSubTag !== subTag) {
-    return Result.fail(new UnknownOpcode({ opcode, subTag: actualSubTag }))
-  }
-  const deadlines = Array.from({ length: reader.count("u16", overheadBytes + 1) }, () => ({
-    expiresAt: reader.within("u64", 0, Limits.deadlineMax),
-    key: reader.block("u16", 1, Limits.keyBytesMax)
-  }))
-  return reader.end({ _tag: "Expire", deadlines })
+export function decode(body: Uint8Array): CommandBody.Decoded<Expire> {
+  const format = { name: "command that expires keys", opcode, subTags: { subTag } }
+  return CommandBody.decode(format, body, (reader) => {
+    const deadlines = Array.from({ length: reader.count("u16", overheadBytes + 1) }, () => ({
+      expiresAt: reader.within("u64", 0, Limits.deadlineMax),
+      key: reader.block("u16", 1, Limits.keyBytesMax)
+    }))
+    return { _tag: "Expire", deadlines }
+  })
 }

@@ -4,10 +4,9 @@
  * The payload is `0x0e ‖ 0x01 ‖ atLeast`, where `atLeast` takes 8 bytes.
  * Proof: `test/layers/requests/RaiseRevision.test.ts`.
  */
-import * as Result from "effect/Result"
-import { ByteReader } from "../bytes/ByteReader.ts"
+
 import { ByteWriter } from "../bytes/ByteWriter.ts"
-import { type Malformed, UnknownOpcode } from "../bytes/Errors.ts"
+import * as CommandBody from "../bytes/CommandBody.ts"
 import type { Revision } from "../Ids.ts"
 import { RevisionOutOfRange } from "./Errors.ts"
 
@@ -30,13 +29,10 @@ export const refusalOf = (revision: number): RevisionOutOfRange | undefined =>
 export const encode = ({ atLeast }: RaiseRevision): Buffer =>
   ByteWriter.allocate(10).u8(opcode).u8(subTag).u64(atLeast).done()
 
-export function decode(body: Uint8Array): Result.Result<RaiseRevision, Malformed | UnknownOpcode> {
-  const reader = new ByteReader("command that raises the revision", body)
-  reader.choice(opcode, opcode, "unknownTag")
-  const actualSubTag = reader.u8()
-  if (body.length > 1 && actualSubTag !== subTag) {
-    return Result.fail(new UnknownOpcode({ opcode, subTag: actualSubTag }))
-  }
-  const atLeast = reader.within("u64", 0, revisionMax) as Revision
-  return reader.end({ _tag: "RaiseRevision", atLeast })
+export function decode(body: Uint8Array): CommandBody.Decoded<RaiseRevision> {
+  const format = { name: "command that raises the revision", opcode, subTags: { subTag } }
+  return CommandBody.decode(format, body, (reader) => {
+    const atLeast = reader.within("u64", 0, revisionMax) as Revision
+    return { _tag: "RaiseRevision", atLeast }
+  })
 }

@@ -10,11 +10,9 @@
  * - record times (level 11 or higher): `0x0b ‖ 0x03 ‖ count(4)`, then `leaseId(16) ‖ remainingMillis(8)` for
  *   each lease
  */
-import * as Result from "effect/Result"
-import { ByteReader } from "../bytes/ByteReader.ts"
+
 import { ByteWriter } from "../bytes/ByteWriter.ts"
-import type { Malformed } from "../bytes/Errors.ts"
-import { UnknownOpcode } from "../bytes/Errors.ts"
+import * as CommandBody from "../bytes/CommandBody.ts"
 import type { LeaseId } from "../Ids.ts"
 import * as Limits from "../Limits.ts"
 
@@ -75,26 +73,21 @@ export function encode(command: LeaseCommand): Buffer {
   return writer.done()
 }
 
-export function decode(body: Uint8Array): Result.Result<LeaseCommand, Malformed | UnknownOpcode> {
-  const reader = new ByteReader("lease command", body)
-  reader.choice(opcode, opcode, "unknownTag")
-  const subTag = reader.u8()
-  if (body.length > 1 && !(Object.values(subTags) as ReadonlyArray<number>).includes(subTag)) {
-    return Result.fail(new UnknownOpcode({ opcode, subTag }))
-  }
-  if (subTag === subTags.grant) {
-    const leaseId = reader.hex128() as LeaseId
-    const ttlMillis = reader.within("u64", Limits.leaseMillisMin, Limits.leaseMillisMax)
-    return reader.end({ _tag: "GrantLease", leaseId, ttlMillis })
-  }
-  if (subTag === subTags.record) {
-    const leases = Array.from({ length: reader.count("u32", timeBytes) }, () => ({
-      leaseId: reader.hex128() as LeaseId,
-      remainingMillis: reader.within("u64", 0, Limits.leaseMillisMax)
-    }))
-    return reader.end({ _tag: "RecordLeaseTimes", leases })
-  }
-  const count = reader.count("u32", idBytes)
-  const leaseIds = Array.from({ length: count }, () => reader.hex128() as LeaseId)
-  return reader.end({ _tag: "EndLeases", leaseIds })
-}
+export const decode = (body: Uint8Array): CommandBody.Decoded<LeaseCommand> =>
+  CommandBody.decode({ name: "lease command", opcode, subTags }, body, (reader, subTag) => {
+    if (subTag === subTags.grant) {
+      const leaseId = reader.hex128() as LeaseId
+      const ttlMillis = reader.within("u64", Limits.leaseMillisMin, Limits.leaseMillisMax)
+      return { _tag: "GrantLease", leaseId, ttlMillis }
+    }
+    if (subTag === subTags.record) {
+      const leases = Array.from({ length: reader.count("u32", timeBytes) }, () => ({
+        leaseId: reader.hex128() as LeaseId,
+        remainingMillis: reader.within("u64", 0, Limits.leaseMillisMax)
+      }))
+      return { _tag: "RecordLeaseTimes", leases }
+    }
+    const count = reader.count("u32", idBytes)
+    const leaseIds = Array.from({ length: count }, () => reader.hex128() as LeaseId)
+    return { _tag: "EndLeases", leaseIds }
+  })

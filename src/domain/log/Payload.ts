@@ -26,9 +26,11 @@
  * only way to recognize a sealed body is to compare the entry's index with the cutover index.
  * Proof: `Payload.test.ts`.
  */
+
 import * as Result from "effect/Result"
 import { ByteReader, type Decoded } from "../bytes/ByteReader.ts"
 import { ByteWriter } from "../bytes/ByteWriter.ts"
+import * as CommandBody from "../bytes/CommandBody.ts"
 import type { Malformed } from "../bytes/Errors.ts"
 import { UnknownOpcode } from "../bytes/Errors.ts"
 import * as Command from "../encryption/Command.ts"
@@ -244,26 +246,23 @@ function decodeBatch(body: Uint8Array): Decoded<Payload> {
   return reader.end({ _tag: "Requests", requests })
 }
 
-function decodeSession(body: Uint8Array): Result.Result<Payload, Malformed | UnknownOpcode> {
-  const reader = new ByteReader("client session", body)
-  reader.u8()
-  if (reader.remaining === 0) return reader.refused("truncated")
-  const subTag = reader.u8()
-  switch (subTag) {
-    case subTags.open:
-      return reader.end({ _tag: "OpenSession", sessionId: readSessionId(reader) })
-    case subTags.expire: {
-      const count = reader.count("u32", idleSessionBytes)
-      const sessions: Array<IdleSession> = []
-      for (let position = 0; position < count; position++) {
-        const sessionId = readSessionId(reader)
-        sessions.push({ sessionId, lastIndex: reader.u64() as LogIndex })
+function decodeSession(body: Uint8Array): CommandBody.Decoded<Payload> {
+  const format = { name: "client session", opcode: opcodes.session, subTags }
+  return CommandBody.decode(format, body, (reader, subTag) => {
+    switch (subTag) {
+      case subTags.open:
+        return { _tag: "OpenSession", sessionId: readSessionId(reader) }
+      default: {
+        const count = reader.count("u32", idleSessionBytes)
+        const sessions: Array<IdleSession> = []
+        for (let position = 0; position < count; position++) {
+          const sessionId = readSessionId(reader)
+          sessions.push({ sessionId, lastIndex: reader.u64() as LogIndex })
+        }
+        return { _tag: "ExpireSessions", sessions }
       }
-      return reader.end({ _tag: "ExpireSessions", sessions })
     }
-    default:
-      return Result.fail(new UnknownOpcode({ opcode: opcodes.session, subTag }))
-  }
+  })
 }
 
 const readSessionId = (reader: ByteReader): Request.SessionId =>

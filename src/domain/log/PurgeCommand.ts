@@ -7,10 +7,9 @@
  * - `0x0d 0x03 ‖ begunIndex(8)` drops a part of the history.
  * - `0x0d 0x04 ‖ begunIndex(8)` records that every member has passed the closing check.
  */
-import * as Result from "effect/Result"
-import { ByteReader } from "../bytes/ByteReader.ts"
+
 import { ByteWriter } from "../bytes/ByteWriter.ts"
-import { type Malformed, UnknownOpcode } from "../bytes/Errors.ts"
+import * as CommandBody from "../bytes/CommandBody.ts"
 import type { LogIndex } from "../Ids.ts"
 import type { SessionId, SessionSequence } from "./Request.ts"
 
@@ -51,30 +50,22 @@ export function encode(command: PurgeCommand): Buffer {
   return writer.done()
 }
 
-export function decode(body: Uint8Array): Result.Result<PurgeCommand, Malformed | UnknownOpcode> {
-  const reader = new ByteReader("purge command", body)
-  reader.choice(opcode, opcode, "unknownTag")
-  if (reader.remaining === 0) return reader.refused("truncated")
-  const subTag = reader.u8()
-  switch (subTag) {
-    case subTags.BeginPurge:
-      return reader.end({
-        _tag: "BeginPurge",
-        graceMillis: reader.within("u32", 0, graceMillisMax)
-      })
-    case subTags.PurgeResults: {
-      const begunIndex = reader.u64() as LogIndex
-      const writes = Array.from({ length: reader.within("u8", 1, writesMax) }, () => ({
-        sessionId: reader.hex128() as SessionId,
-        sequence: reader.u64()
-      }))
-      return reader.end({ _tag: "PurgeResults", begunIndex, writes })
+export const decode = (body: Uint8Array): CommandBody.Decoded<PurgeCommand> =>
+  CommandBody.decode({ name: "purge command", opcode, subTags }, body, (reader, subTag) => {
+    switch (subTag) {
+      case subTags.BeginPurge:
+        return { _tag: "BeginPurge", graceMillis: reader.within("u32", 0, graceMillisMax) }
+      case subTags.PurgeResults: {
+        const begunIndex = reader.u64() as LogIndex
+        const writes = Array.from({ length: reader.within("u8", 1, writesMax) }, () => ({
+          sessionId: reader.hex128() as SessionId,
+          sequence: reader.u64()
+        }))
+        return { _tag: "PurgeResults", begunIndex, writes }
+      }
+      case subTags.PurgeHistory:
+        return { _tag: "PurgeHistory", begunIndex: reader.u64() as LogIndex }
+      default:
+        return { _tag: "FinishPurge", begunIndex: reader.u64() as LogIndex }
     }
-    case subTags.PurgeHistory:
-      return reader.end({ _tag: "PurgeHistory", begunIndex: reader.u64() as LogIndex })
-    case subTags.FinishPurge:
-      return reader.end({ _tag: "FinishPurge", begunIndex: reader.u64() as LogIndex })
-    default:
-      return Result.fail(new UnknownOpcode({ opcode, subTag }))
-  }
-}
+  })

@@ -5,11 +5,9 @@
  *
  * The payload is `0x0a ‖ 0x01 ‖ bytesMax`, where `bytesMax` takes 8 bytes.
  */
-import * as Result from "effect/Result"
-import { ByteReader } from "../bytes/ByteReader.ts"
+
 import { ByteWriter } from "../bytes/ByteWriter.ts"
-import type { Malformed } from "../bytes/Errors.ts"
-import { UnknownOpcode } from "../bytes/Errors.ts"
+import * as CommandBody from "../bytes/CommandBody.ts"
 import * as Limits from "../Limits.ts"
 
 export interface KeepHistory {
@@ -24,13 +22,8 @@ const subTag = 0x01
 export const encode = ({ bytesMax }: Omit<KeepHistory, "_tag">): Buffer =>
   ByteWriter.allocate(10).u8(opcode).u8(subTag).u64(bytesMax).done()
 
-export function decode(body: Uint8Array): Result.Result<KeepHistory, Malformed | UnknownOpcode> {
-  const reader = new ByteReader("history command", body)
-  reader.choice(opcode, opcode, "unknownTag")
-  const actualSubTag = reader.u8()
-  if (body.length > 1 && actualSubTag !== subTag) {
-    return Result.fail(new UnknownOpcode({ opcode, subTag: actualSubTag }))
-  }
-  const bytesMax = reader.within("u64", 0, Limits.historyBytesMax)
-  return reader.end({ _tag: "KeepHistory", bytesMax })
-}
+export const decode = (body: Uint8Array): CommandBody.Decoded<KeepHistory> =>
+  CommandBody.decode({ name: "history command", opcode, subTags: { subTag } }, body, (reader) => {
+    const bytesMax = reader.within("u64", 0, Limits.historyBytesMax)
+    return { _tag: "KeepHistory", bytesMax }
+  })
