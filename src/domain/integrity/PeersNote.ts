@@ -36,11 +36,8 @@ export function encode({ index, members, rewrappedIndex }: PeersNote): Buffer {
 }
 
 function encodeMember(member: Member.Member): Buffer {
-  const [bytesOf, write] =
-    member.pin === undefined
-      ? [Member.bytesOf, Member.write]
-      : [Member.pinnedBytesOf, Member.writePinned]
-  return write(ByteWriter.allocate(1 + bytesOf(member)).u8(Member.versionOf(member)), member).done()
+  const writer = ByteWriter.allocate(1 + Member.bytesOf(member)).u8(Member.versionOf(member))
+  return Member.write(writer, member).done()
 }
 
 export function decode(body: Uint8Array): Decoded<PeersNote> {

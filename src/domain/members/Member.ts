@@ -13,7 +13,6 @@ import type { ByteWriter } from "../bytes/ByteWriter.ts"
 import * as Endpoint from "../Endpoint.ts"
 import * as WriterIdentity from "../encryption/WriterIdentity.ts"
 import type { MemberId, Pin } from "../Ids.ts"
-import { invariant } from "../Invariant.ts"
 
 /**
  * One member of the cluster. A node whose data directory was wiped gets a new `incarnation`, so it is not the
@@ -48,26 +47,17 @@ const addressText = ({ address }: Member): string =>
   address === undefined ? "" : Endpoint.format(address)
 
 export const bytesOf = (member: Member): number =>
-  9 + WriterIdentity.bytesOf(member) + addressText(member).length
+  9 +
+  WriterIdentity.bytesOf(member) +
+  addressText(member).length +
+  (member.pin === undefined ? 0 : 32)
 
-/** Encodes the member, without its pin, into `writer`. Call {@link bytesOf} to get the encoded size. */
+/** Encodes the member, with its pin if it has one, into `writer`. {@link bytesOf} returns the size. */
 export const write = (writer: ByteWriter, member: Member): ByteWriter => {
   const address = addressText(member)
-  return WriterIdentity.write(writer.u64(member.id), member).u8(address.length).ascii(address)
+  WriterIdentity.write(writer.u64(member.id), member).u8(address.length).ascii(address)
+  return member.pin === undefined ? writer : writer.hex256(member.pin)
 }
-
-/** The encoded size including the pin. */
-export const pinnedBytesOf = (member: Member): number => bytesOf(member) + 32
-
-export const writePinned = (writer: ByteWriter, member: Member): ByteWriter => {
-  invariant(member.pin !== undefined, "a member that is encoded with a pin has a pin")
-  return write(writer, member).hex256(member.pin)
-}
-
-const readPinned = (reader: ByteReader): Member => ({
-  ...read(reader),
-  pin: reader.hex256() as Pin
-})
 
 /** The version of the enclosing record: 1 without a pin, 2 with a pin, and 3 for a joining learner. */
 export const versionOf = ({ isJoining, pin }: Member): number =>
@@ -75,7 +65,8 @@ export const versionOf = ({ isJoining, pin }: Member): number =>
 
 /** Reads a member of a record with this version. A joining learner has the bytes of any member with a pin. */
 export function readVersion(reader: ByteReader, version: number): Member {
-  return version === 1 ? read(reader) : withJoining(readPinned(reader), version === 3)
+  if (version === 1) return read(reader)
+  return withJoining({ ...read(reader), pin: reader.hex256() as Pin }, version === 3)
 }
 
 /** Returns the member with or without the mark of a joining learner. */

@@ -30,11 +30,9 @@ export function encode(members: ReadonlyArray<Member.Member>): Uint8Array {
     members.every((member) => Member.versionOf(member) === version),
     "the members of a context have one version"
   )
-  const [bytesOf, write] =
-    version !== plain ? [Member.pinnedBytesOf, Member.writePinned] : [Member.bytesOf, Member.write]
-  const size = members.reduce((bytes, member) => bytes + bytesOf(member), 3)
+  const size = members.reduce((bytes, member) => bytes + Member.bytesOf(member), 3)
   const writer = ByteWriter.allocate(size).u8(version).u16(members.length)
-  for (const member of members.toSorted((a, b) => a.id - b.id)) write(writer, member)
+  for (const member of members.toSorted((a, b) => a.id - b.id)) Member.write(writer, member)
   return writer.done()
 }
 

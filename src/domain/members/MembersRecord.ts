@@ -16,7 +16,7 @@
  *   client has used.
  */
 import * as Result from "effect/Result"
-import { asBuffer, ByteReader } from "../bytes/ByteReader.ts"
+import { asBuffer, type ByteReader } from "../bytes/ByteReader.ts"
 import { ByteWriter } from "../bytes/ByteWriter.ts"
 import type { RecordCorrupted } from "../bytes/Errors.ts"
 import * as Record from "../bytes/Record.ts"
@@ -177,7 +177,9 @@ function configurationRecord(groupId: GroupId, members: Members.Members): Buffer
   return Record.encode(identityOf(groupId, configurationKey), body)
 }
 
-function readConfiguration(reader: ByteReader): Omit<Members.Members, "access" | "byId"> & { readonly grantCount: number } {
+function readConfiguration(
+  reader: ByteReader
+): Omit<Members.Members, "access" | "byId"> & { readonly grantCount: number } {
   const isPlain = reader.versionUpTo(raised) === plain
   const level = isPlain ? Level.first : reader.within("u8", Level.first + 1, Level.newest)
   const grantCount = level < Level.clientGrants ? 0 : reader.within("u16", 0, Limits.grantsMax)
@@ -194,12 +196,8 @@ function readConfiguration(reader: ByteReader): Omit<Members.Members, "access" |
 
 function memberRecord(groupId: GroupId, member: Member.Member): Buffer {
   const identity = identityOf(groupId, keyOf(member.id))
-  if (member.pin === undefined) {
-    const writer = ByteWriter.allocate(1 + Member.bytesOf(member)).u8(plain)
-    return Record.encode(identity, Member.write(writer, member).done())
-  }
-  const writer = ByteWriter.allocate(1 + Member.pinnedBytesOf(member)).u8(Member.versionOf(member))
-  return Record.encode(identity, Member.writePinned(writer, member).done())
+  const writer = ByteWriter.allocate(1 + Member.bytesOf(member)).u8(Member.versionOf(member))
+  return Record.encode(identity, Member.write(writer, member).done())
 }
 
 function readMember(reader: ByteReader): Member.Member {
