@@ -15,10 +15,12 @@
  * - the `node` field of a hello: `memberId(8) ‖ nameLength(1) ‖ nodeName ‖ incarnation(16) ‖ bootCount(8) ‖
  *   openingId(16) ‖ endpointLength(1) ‖ endpoint ‖ addressLength(1) ‖ address`
  */
+
 import * as Result from "effect/Result"
 import { ByteReader, type Decoded } from "../bytes/ByteReader.ts"
 import { ByteWriter } from "../bytes/ByteWriter.ts"
 import * as Endpoint from "../Endpoint.ts"
+import * as WriterIdentity from "../encryption/WriterIdentity.ts"
 import type { ClusterId, GroupId, Incarnation, MemberId, NodeName, OpeningId, Pin } from "../Ids.ts"
 import { PeerRefused, type PeerRefusedReason } from "./Errors.ts"
 import type { Signature } from "./Signature.ts"
@@ -182,9 +184,7 @@ export function decode(bytes: Uint8Array): Decoded<Greeting> {
   const groupId = reader.u16() as GroupId
   const to = readMember(reader)
   const memberId = readMember(reader)
-  const nodeName = reader.block("u8", 1, nameBytesMax).toString("latin1") as NodeName
-  if (!/^[A-Za-z0-9_.-]*$/.test(nodeName)) reader.refuse("outOfRange")
-  const incarnation = reader.hex128() as Incarnation
+  const { incarnation, nodeName } = WriterIdentity.read(reader)
   const bootCount = reader.within("u64", 1, Number.MAX_SAFE_INTEGER)
   const openingId = reader.hex128() as OpeningId
   const endpoint = readEndpoint(reader)

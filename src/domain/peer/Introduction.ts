@@ -12,9 +12,11 @@
  * Bit 0 of the flags is set if the node has a KEK. `listDigest` is the hash of the node's bootstrap list, or
  * zero for a joining node.
  */
+
 import { ByteReader, type Decoded } from "../bytes/ByteReader.ts"
 import { ByteWriter } from "../bytes/ByteWriter.ts"
 import * as Endpoint from "../Endpoint.ts"
+import * as WriterIdentity from "../encryption/WriterIdentity.ts"
 import type { Incarnation, NodeName, Pin } from "../Ids.ts"
 import * as Limits from "../Limits.ts"
 
@@ -60,15 +62,11 @@ export const bytesMax =
   versionBytesMax
 
 export function encode(introduction: Introduction): Buffer {
-  const { hasKek, incarnation, listDigest, nodeName, softwareVersion } = introduction
+  const { hasKek, listDigest, nodeName, softwareVersion } = introduction
   const address = Endpoint.format(introduction.address)
   const textBytes = nodeName.length + address.length + softwareVersion.length
-  return ByteWriter.allocate(magic.length + 37 + textBytes)
-    .ascii(magic)
-    .u8(version)
-    .u8(nodeName.length)
-    .ascii(nodeName)
-    .hex128(incarnation)
+  const writer = ByteWriter.allocate(magic.length + 37 + textBytes)
+  return WriterIdentity.write(writer.ascii(magic).u8(version), introduction)
     .u8(address.length)
     .ascii(address)
     .hex128(listDigest ?? noDigest)
@@ -83,9 +81,7 @@ export function decode(bytes: Uint8Array): Decoded<Introduction> {
   const reader = new ByteReader("join request", bytes)
   if (reader.bytes(magic.length).toString("latin1") !== magic) reader.refuse("unknownTag")
   reader.version(version)
-  const nodeName = reader.block("u8", 1, Limits.nodeNameBytesMax).toString("latin1") as NodeName
-  if (!/^[A-Za-z0-9_.-]*$/.test(nodeName)) reader.refuse("outOfRange")
-  const incarnation = reader.hex128() as Incarnation
+  const { incarnation, nodeName } = WriterIdentity.read(reader)
   const address = readAddress(reader)
   const digest = reader.hex128()
   const hasKek = reader.choice(0, kekFlag, "unknownFlag") === kekFlag
