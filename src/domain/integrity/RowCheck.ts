@@ -75,14 +75,13 @@ function isLeaseRow(row: Row, { groupId }: SealedValueStore.Reading): boolean {
 
 function sessionIn(row: Row, reading: SealedValueStore.Reading): Content {
   const { groupId } = reading
-  const { orThrow, resultOf } = StoredResults
   if (SessionRecord.isResult(row.key)) {
-    const stored = orThrow(SessionRecord.decodeResult(groupId, row))
-    return [resultOf(stored, reading, SessionRecord.writeOf(row.key))]
+    const stored = Result.getOrThrow(SessionRecord.decodeResult(groupId, row))
+    return [StoredResults.resultOf(stored, reading, SessionRecord.writeOf(row.key))]
   }
   if (isEqual(row.key, SessionRecord.countKey))
-    orThrow(SessionRecord.decodeCount(groupId, row.value))
-  else orThrow(SessionRecord.decodeSession(groupId, row))
+    Result.getOrThrow(SessionRecord.decodeCount(groupId, row.value))
+  else Result.getOrThrow(SessionRecord.decodeSession(groupId, row))
   return [row.value]
 }
 

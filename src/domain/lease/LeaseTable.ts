@@ -8,7 +8,6 @@
  * map.
  */
 import * as Result from "effect/Result"
-import type { RecordCorrupted } from "../bytes/Errors.ts"
 import * as Owner from "../grants/Owner.ts"
 import type { GroupId, LeaseId, Pin } from "../Ids.ts"
 import { invariant } from "../Invariant.ts"
@@ -141,7 +140,7 @@ export function find(
   const key = LeaseRecord.leaseKey(leaseId)
   const value = reader.get("leases", key)
   if (value === undefined) return undefined
-  return { leaseId, ...orThrow(LeaseRecord.decodeLease(groupId, { key, value })) }
+  return { leaseId, ...Result.getOrThrow(LeaseRecord.decodeLease(groupId, { key, value })) }
 }
 
 /** Lists leases in id order, starting after `after`, and ending with `through`. Throws `RecordCorrupted`. */
@@ -154,7 +153,7 @@ export function list(
   const until = through === undefined ? LeaseRecord.keysFrom : behind(LeaseRecord.leaseKey(through))
   return reader.range("leases", { from, until, limit }).map((row) => ({
     leaseId: LeaseRecord.leaseIdIn(row),
-    ...orThrow(LeaseRecord.decodeLease(groupId, row))
+    ...Result.getOrThrow(LeaseRecord.decodeLease(groupId, row))
   }))
 }
 
@@ -182,12 +181,10 @@ const put = (
 
 function countOf(reader: StateReader, groupId: GroupId): number {
   const record = reader.get("leases", LeaseRecord.countKey)
-  return record === undefined ? 0 : orThrow(LeaseRecord.decodeCount(groupId, record))
+  return record === undefined ? 0 : Result.getOrThrow(LeaseRecord.decodeCount(groupId, record))
 }
 
 function putCount(transaction: StateTransaction, groupId: GroupId, count: number): void {
   invariant(count >= 0 && count <= Limits.leasesMax, "the lease count is within its limits")
   transaction.put("leases", LeaseRecord.countKey, LeaseRecord.encodeCount(groupId, count))
 }
-
-const orThrow = <A>(decoded: Result.Result<A, RecordCorrupted>): A => Result.getOrThrow(decoded)

@@ -5,6 +5,7 @@
  * The leader expires idle sessions with a log entry. If a session is used again before that entry is applied,
  * the session is kept. Every replica makes the same decisions. Proof: `SessionTable.test.ts`.
  */
+import * as Result from "effect/Result"
 import * as Envelope from "../encryption/Envelope.ts"
 import * as Owner from "../grants/Owner.ts"
 import type { GroupId, LogIndex } from "../Ids.ts"
@@ -88,7 +89,7 @@ export function reseal(
   const { groupId, sidecar } = context
   let count = 0
   for (const row of rows) {
-    const stored = StoredResults.orThrow(SessionRecord.decodeResult(groupId, row))
+    const stored = Result.getOrThrow(SessionRecord.decodeResult(groupId, row))
     const isUnderActive = Envelope.keyIdOf(stored.bytes) === sidecar.active.storage
     if (stored.isSealed && isUnderActive) continue
     const write = SessionRecord.writeOf(row.key)
@@ -140,7 +141,7 @@ export function list(
   const rows = reader.range("sessions", { from, until, limit })
   return rows.map((row) => ({
     sessionId: Buffer.from(row.key).toString("hex", 1) as SessionId,
-    lastIndex: StoredResults.orThrow(SessionRecord.decodeSession(groupId, row)).lastIndex
+    lastIndex: Result.getOrThrow(SessionRecord.decodeSession(groupId, row)).lastIndex
   }))
 }
 
@@ -154,9 +155,7 @@ export const ownedBy = (
 /** Returns the number of open sessions. Throws `RecordCorrupted`. */
 export function countOf(reader: StateReader, groupId: GroupId): number {
   const record = reader.get("sessions", SessionRecord.countKey)
-  return record === undefined
-    ? 0
-    : StoredResults.orThrow(SessionRecord.decodeCount(groupId, record))
+  return record === undefined ? 0 : Result.getOrThrow(SessionRecord.decodeCount(groupId, record))
 }
 
 /** Throws `RecordCorrupted` if the record of a session has vanished, which its neighbours cannot show. */

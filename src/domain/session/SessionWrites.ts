@@ -97,9 +97,8 @@ export class SessionWrites {
     const key = SessionRecord.resultKey(write)
     const value = reader.get("sessions", key)
     if (value === undefined) throw SessionRecord.missing(context.groupId)
-    const { orThrow, resultOf } = StoredResults
-    const stored = orThrow(SessionRecord.decodeResult(context.groupId, { key, value }))
-    return { _tag: "Repeated", result: resultOf(stored, context, write) }
+    const stored = Result.getOrThrow(SessionRecord.decodeResult(context.groupId, { key, value }))
+    return { _tag: "Repeated", result: StoredResults.resultOf(stored, context, write) }
   }
 
   /**
@@ -254,7 +253,7 @@ function gatheredOf(
   const value = reader.get("sessions", key)
   if (value === undefined) return []
   const { groupId } = context
-  const stored = StoredResults.orThrow(SessionRecord.decodeResult(groupId, { key, value }))
+  const stored = Result.getOrThrow(SessionRecord.decodeResult(groupId, { key, value }))
   const bytes = StoredResults.resultOf(stored, context, { sessionId, sequence: 0 })
   const results = SessionRecord.decodeGathered(bytes)
   if (Result.isSuccess(results)) return results.success

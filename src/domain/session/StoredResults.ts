@@ -5,7 +5,6 @@
  * Proof: `SessionTable.test.ts`.
  */
 import * as Result from "effect/Result"
-import type { RecordCorrupted } from "../bytes/Errors.ts"
 import * as Envelope from "../encryption/Envelope.ts"
 import * as RequiredKey from "../encryption/RequiredKey.ts"
 import * as SidecarState from "../encryption/SidecarState.ts"
@@ -109,11 +108,5 @@ export function sessionOf(
   const key = SessionRecord.sessionKey(sessionId)
   const value = reader.get("sessions", key)
   if (value === undefined) return undefined
-  return orThrow(SessionRecord.decodeSession(groupId, { key, value }))
-}
-
-/** Returns the decoded record, or throws its `RecordCorrupted` failure. */
-export function orThrow<A>(record: Result.Result<A, RecordCorrupted>): A {
-  if (Result.isFailure(record)) throw record.failure
-  return record.success
+  return Result.getOrThrow(SessionRecord.decodeSession(groupId, { key, value }))
 }

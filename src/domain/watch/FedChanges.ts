@@ -3,7 +3,9 @@
  *
  * Proof: `ChangeFeed.test.ts`, `ChangeReading.test.ts`.
  */
+
 import type { Revision } from "../Ids.ts"
+import { countOf } from "../state/SortedMap.ts"
 import type { StateReader } from "../state/StateTransaction.ts"
 import type { ChangeSet } from "./Change.ts"
 import * as History from "./History.ts"
@@ -38,15 +40,8 @@ export function* storedFrom(reader: StateReader, from: Revision): Generator<FedC
 }
 
 /** Returns the position of the first change at or after this revision. */
-export function placeOf(changes: ReadonlyArray<FedChanges>, revision: Revision): number {
-  let [from, until] = [0, changes.length]
-  while (from < until) {
-    const middle = (from + until) >> 1
-    if (changes[middle]!.revision < revision) from = middle + 1
-    else until = middle
-  }
-  return from
-}
+export const placeOf = (changes: ReadonlyArray<FedChanges>, revision: Revision): number =>
+  countOf(changes.length, (at) => changes[at]!.revision < revision)
 
 /** The approximate memory that one row's JavaScript objects use, in both stored and decoded form. */
 const rowOverheadBytes = 1_024
