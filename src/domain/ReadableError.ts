@@ -1,11 +1,13 @@
 /**
  * The base classes of the errors that a program can receive. They are Effect's tagged errors, except that
  * `console.error` prints the message and the stack too, and that `message` is a field like any `Error`'s.
+ * An error that has an `explanation` gets its message from that.
  *
  * Proof: `test/package/PublicErrors.test.ts`.
  */
 import * as Data from "effect/Data"
 import * as Schema from "effect/Schema"
+import * as Explanation from "./Explanation.ts"
 
 /** Like `Schema.TaggedError`. */
 export const WithSchema = ((identifier?: string) =>
@@ -35,7 +37,7 @@ export function adopt(error: Error): void {
 /** Frameworks assign to `message`, and `structuredClone` copies only a field. A getter allows neither. */
 function ownMessage(error: Error): void {
   Object.defineProperty(error, "message", {
-    value: error.message,
+    value: Explanation.isOfferedBy(error) ? Explanation.format(error.explanation) : error.message,
     configurable: true,
     writable: true
   })

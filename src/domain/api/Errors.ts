@@ -7,7 +7,7 @@
 
 import * as Schema from "effect/Schema"
 import * as Compatibility from "../Compatibility.ts"
-import * as Explanation from "../Explanation.ts"
+import type * as Explanation from "../Explanation.ts"
 import { unknownOutcomeAdvice } from "../engine/Errors.ts"
 import * as ReadableError from "../ReadableError.ts"
 
@@ -77,10 +77,6 @@ export class ConnectionLost extends ReadableError.WithSchema<ConnectionLost>()("
     const finding = `the connection to ${this.endpoint} ended before the response arrived (${this.cause})`
     return { finding, advice: ["a write may or may not be applied, so read before you retry it"] }
   }
-
-  override get message(): string {
-    return Explanation.format(this.explanation)
-  }
 }
 
 /** The request hit a bug in the node or in the protocol. A write may or may not have been applied. */
@@ -102,10 +98,6 @@ export class WriteOutcomeUnknown extends ReadableError.WithSchema<WriteOutcomeUn
   get explanation(): Explanation.Explanation {
     const finding = `no answer in ${this.afterMillis} ms (${this.cause})`
     return { finding, advice: [unknownOutcomeAdvice] }
-  }
-
-  override get message(): string {
-    return Explanation.format(this.explanation)
   }
 }
 

@@ -40,10 +40,6 @@ export class ApplyFailed extends ReadableError.WithSchema<ApplyFailed>()("ApplyF
       : { finding: this.detail, advice: [] }
     return { finding: `${head}: ${finding}`, advice }
   }
-
-  override get message(): string {
-    return Explanation.format(this.explanation)
-  }
 }
 
 /** The errors that halt a node because it cannot apply a committed entry. */

@@ -16,10 +16,6 @@ export class LogCorrupted extends ReadableError.WithSchema<LogCorrupted>()("LogC
     const finding = `log entry ${this.index} of group ${this.groupId} is damaged (${this.reason})`
     return { finding, advice: [damageAdvice] }
   }
-
-  override get message(): string {
-    return Explanation.format(this.explanation)
-  }
 }
 
 const isDatabaseError = (cause: unknown): cause is Error =>

@@ -23,10 +23,6 @@ export class StateWriteFailure extends ReadableError.WithSchema<StateWriteFailur
       advice: [...advice, ...adviceOnWrite(cause)]
     }
   }
-
-  override get message(): string {
-    return Explanation.format(this.explanation)
-  }
 }
 
 /** The data directory is already in use by another process, or by another Effect layer in this process. */
@@ -119,10 +115,6 @@ export class AppliedIndexOutsideLog extends ReadableError.WithSchema<AppliedInde
   get explanation(): Explanation.Explanation {
     const finding = `the folders \`state\` and \`log\` come from different copies of the data directory: the state is at entry ${this.appliedIndex}, but the log holds entries ${this.firstIndex} to ${this.lastIndex}`
     return { finding, advice: [mixedCopiesAdvice] }
-  }
-
-  override get message(): string {
-    return Explanation.format(this.explanation)
   }
 }
 
