@@ -1,10 +1,10 @@
 /** Measures how fast one thread seals values of a fixed size when it does nothing else. */
+
 import { randomBytes } from "node:crypto"
 import { performance } from "node:perf_hooks"
 import * as DataKey from "../src/domain/encryption/DataKey.ts"
-import * as RaftEnvelope from "../src/domain/encryption/RaftEnvelope.ts"
-import * as StorageEnvelope from "../src/domain/encryption/StorageEnvelope.ts"
 import { ClusterId, GroupId, KeyId, LogIndex, Revision, Term } from "../src/domain/Ids.ts"
+import * as Encoders from "../test/support/Encoders.ts"
 import { type Summary, summaryOf } from "../test/support/Summary.ts"
 
 /** Seals per second. */
@@ -40,11 +40,11 @@ export function measure({
   const storeKey = Buffer.alloc(16)
   const sealEntry = (count: number) => {
     const place = { groupId, term: Term.make(1), index: LogIndex.make(count) }
-    RaftEnvelope.seal({ key: raftKey, ...place }, value)
+    Encoders.sealEntry({ key: raftKey, ...place }, value)
   }
   const sealValue = (count: number) => {
     const revision = Revision.make(count)
-    StorageEnvelope.seal({ key: storageKey, groupId, revision, storeKey }, value)
+    Encoders.sealValue({ key: storageKey, groupId, revision, storeKey }, value)
   }
   const results: Record<keyof SealRates, Array<number>> = { raftEnvelope: [], storageEnvelope: [] }
   for (let round = 0; round <= rounds; round++) {

@@ -2,6 +2,7 @@
  * SPEC §11: a real node halts with exit code 70 at an entry that it cannot decrypt or understand. It halts
  * there on every start until the cause is fixed, and then replays the entry.
  */
+
 import { mkdirSync } from "node:fs"
 import { rm } from "node:fs/promises"
 import { join } from "node:path"
@@ -12,12 +13,12 @@ import * as Layer from "effect/Layer"
 import * as PlainClient from "../../scripts/processes/PlainClient.ts"
 import * as Quiet from "../../scripts/processes/Quiet.ts"
 import { DataKey } from "../../src/domain/encryption/DataKey.ts"
-import * as RaftEnvelope from "../../src/domain/encryption/RaftEnvelope.ts"
 import * as WrappedDek from "../../src/domain/encryption/WrappedDek.ts"
 import type { ProposalId, Term } from "../../src/domain/Ids.ts"
 import * as ProposalEnvelope from "../../src/domain/log/ProposalEnvelope.ts"
 import type { Entry } from "../../src/domain/raft/Entry.ts"
 import { groupId } from "../../src/layers/node/Node.ts"
+import * as Encoders from "../support/Encoders.ts"
 import * as Process from "../support/ProcessSealog.ts"
 import * as StoppedDirectory from "../support/StoppedDirectory.ts"
 
@@ -128,7 +129,7 @@ const falsified: ReadonlyArray<Falsified> = [
     edit: ([first, second], { key }) => {
       const { index, term } = second
       const body = Buffer.from("7f01", "hex")
-      return [first, withBody(second, RaftEnvelope.seal({ key, groupId, term, index }, body))]
+      return [first, withBody(second, Encoders.sealEntry({ key, groupId, term, index }, body))]
     },
     haltsAt: 1,
     says: /cannot be applied \(unknownOpcode\): .*opcode 127.* \(ApplyFailed\)$/
@@ -138,7 +139,7 @@ const falsified: ReadonlyArray<Falsified> = [
     edit: ([first, second], { key }) => {
       const { index, term } = first
       const body = Buffer.from("05ff", "hex")
-      return [withBody(first, RaftEnvelope.seal({ key, groupId, term, index }, body)), second]
+      return [withBody(first, Encoders.sealEntry({ key, groupId, term, index }, body)), second]
     },
     haltsAt: 0,
     says: /\(unknownOpcode\): .*opcode 5, sub-tag 255/

@@ -1,6 +1,8 @@
 /** The moves that the search tries in every state. */
+
 import * as Machine from "../../src/domain/cutover/CutoverMachine.ts"
 import { ids } from "../spec/CoreFounding.ts"
+import { mayBeInLog } from "../support/CutoverStates.ts"
 import type { Bounds, Budget } from "./Bounds.ts"
 import type { Cluster } from "./Cluster.ts"
 import type { Action } from "./NodeInput.ts"
@@ -68,7 +70,7 @@ const localMoves: ReadonlyArray<LocalMove> = [
   {
     action: "callerTimesOut",
     text: "times out the cutover's caller",
-    isEnabled: ({ machine }) => Machine.mayBeInLog(machine)
+    isEnabled: ({ machine }) => mayBeInLog(machine)
   },
   {
     action: "callerLeaves",

@@ -1,11 +1,12 @@
 /** The inputs of one real node, and how the node processes each of them. */
+
 import type { ReplicatedState } from "../../src/domain/apply/ReplicatedState.ts"
 import * as Barrier from "../../src/domain/cutover/Barrier.ts"
-import * as Machine from "../../src/domain/cutover/CutoverMachine.ts"
 import type { LogIndex, MemberId } from "../../src/domain/Ids.ts"
 import type { Message } from "../../src/domain/raft/Message.ts"
 import * as Founding from "../spec/CoreFounding.ts"
 import type { CoreNode } from "../spec/CoreNode.ts"
+import { mayBeInLog } from "../support/CutoverStates.ts"
 
 /** A message, with the leader's state if the message is a snapshot. */
 export interface Parcel {
@@ -41,7 +42,7 @@ const actions = {
   ),
   drainTimesOut: local((node) => node.drainTimesOut()),
   callerTimesOut: local(
-    (node) => Machine.mayBeInLog(node.machine) && node.dispatch({ _tag: "CallerTimedOut" })
+    (node) => mayBeInLog(node.machine) && node.dispatch({ _tag: "CallerTimedOut" })
   ),
   callerLeaves: local((node) => node.dispatch({ _tag: "CallerLeft" })),
   compact: local((node) => node.compact()),

@@ -1,13 +1,14 @@
 /** Checks that `LogSides` reports an entry on the wrong side of the cutover marker. */
+
 import { describe, expect, it } from "vitest"
 import * as LogSides from "../../scripts/processes/LogSides.ts"
-import * as RaftEnvelope from "../../src/domain/encryption/RaftEnvelope.ts"
 import type { KeyId, LogIndex, ProposalId } from "../../src/domain/Ids.ts"
 import * as Payload from "../../src/domain/log/Payload.ts"
 import * as ProposalEnvelope from "../../src/domain/log/ProposalEnvelope.ts"
 import { SessionId } from "../../src/domain/log/Request.ts"
 import type { EntryKind } from "../../src/domain/raft/Entry.ts"
 import * as Samples from "../domain/encryption/Samples.ts"
+import * as Encoders from "../support/Encoders.ts"
 
 const { groupId, keyId, raftKey: key } = Samples
 const marker = { cutoverIndex: 70, raftKeyId: keyId }
@@ -24,7 +25,7 @@ const markerBody = Payload.encode({ _tag: "EnableRaftEnvelope", raftKeyId: keyId
 const plain = (index: number) => entry(index, payload)
 const sealed = (index: number) => {
   const place = { groupId, term: Samples.term(1), index: Samples.index(index) }
-  return entry(index, RaftEnvelope.seal({ ...place, key }, payload))
+  return entry(index, Encoders.sealEntry({ ...place, key }, payload))
 }
 const noop = { index: 72 as LogIndex, kind: "noop", data: new Uint8Array() } as const
 const good = [plain(68), plain(69), entry(70, markerBody), sealed(71), noop, sealed(73)]

@@ -2,6 +2,7 @@
  * Test-only bugs in reading and applying entries (SPEC §5, §11, §16): which entries count as sealed, what
  * happens to an entry that cannot be decrypted, and when a value is sealed.
  */
+
 import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"
 import * as AppliedRecord from "../../src/domain/apply/AppliedRecord.ts"
@@ -27,6 +28,7 @@ import { EncryptionAdmin } from "../../src/services/encryption/EncryptionAdmin.t
 import { Keystore } from "../../src/services/encryption/Keystore.ts"
 import { Applier as ApplierService } from "../../src/services/engine/Applier.ts"
 import { type ProposedEntry, RaftEngine } from "../../src/services/engine/RaftEngine.ts"
+import * as Encoders from "../support/Encoders.ts"
 import { seen, swap } from "../support/SwappedLayers.ts"
 import type * as Planted from "./Planted.ts"
 import { noncesOfCounters } from "./PlantedNonceBugs.ts"
@@ -172,7 +174,7 @@ const sealedAtPropose = swapped(() => {
     if (sidecar.storageEnvelopeIndex === 0 || key === undefined) return value
     last = Math.max(last, applied) + 1
     const place = { groupId, revision: last as Revision, storeKey }
-    return StorageEnvelope.seal({ ...place, key }, value)
+    return Encoders.sealValue({ ...place, key }, value)
   }
   return [
     seen(ApplierService, (applier) => {

@@ -110,10 +110,6 @@ export const idle: CutoverState = { _tag: "Idle" }
 /** Returns whether a cutover is in progress. If so, a request for another cutover is refused. */
 export const isInFlight = (state: CutoverState): boolean => state._tag !== "Idle"
 
-/** Returns whether the marker might be in the log. If so, the barrier stays closed (see invariant 1). */
-export const mayBeInLog = (state: CutoverState): boolean =>
-  state._tag === "Appending" || state._tag === "Appended"
-
 /** Returns the next state and the actions to perform. Ignores an event that does not fit the state. */
 export function transition(state: CutoverState, event: CutoverEvent): Transition {
   switch (state._tag) {

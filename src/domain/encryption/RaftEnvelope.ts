@@ -32,13 +32,6 @@ export interface SealOptions extends Place {
   readonly key: DataKey
 }
 
-/** Seals `body` into a new buffer, which is 34 bytes longer. */
-export function seal(options: SealOptions, body: Uint8Array): Buffer {
-  const sealed = Buffer.allocUnsafe(body.length + Envelope.overheadBytes)
-  sealInto(sealed, 0, options, body)
-  return sealed
-}
-
 /**
  * Seals `body` into `out` at offset `from`. Use it with `ProposalEnvelope.allocate` to avoid a second buffer.
  */

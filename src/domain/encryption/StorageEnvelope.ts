@@ -37,13 +37,6 @@ export interface SealOptions extends Place {
   readonly key: DataKey
 }
 
-/** Seals `value` into a new buffer, which is 34 bytes longer. */
-export function seal(options: SealOptions, value: Uint8Array): Buffer {
-  const sealed = Buffer.allocUnsafe(value.length + Envelope.overheadBytes)
-  sealInto(sealed, 0, options, value)
-  return sealed
-}
-
 /** Seals `value` into `out` at offset `from`. Use it with `Value.allocate` to avoid a second buffer. */
 export function sealInto(out: Buffer, from: number, options: SealOptions, value: Uint8Array): void {
   const { key } = options

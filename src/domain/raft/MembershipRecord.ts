@@ -8,8 +8,8 @@
  * hold the voters, the outgoing voters, the learners and the next learners. Each list is `count(2)`, followed
  * by one `memberId(8)` per member in ascending order.
  */
-import { ByteReader, type Decoded } from "../bytes/ByteReader.ts"
-import { ByteWriter } from "../bytes/ByteWriter.ts"
+import type { ByteReader } from "../bytes/ByteReader.ts"
+import type { ByteWriter } from "../bytes/ByteWriter.ts"
 import type { MemberId } from "../Ids.ts"
 import * as Membership from "./Membership.ts"
 
@@ -26,14 +26,6 @@ export function write(writer: ByteWriter, membership: Membership.Membership): By
     for (const id of list) writer.u64(id)
   }
   return writer
-}
-
-export const encode = (membership: Membership.Membership): Buffer =>
-  write(ByteWriter.allocate(bytesOf(membership)), membership).done()
-
-export function decode(bytes: Uint8Array): Decoded<Membership.Membership> {
-  const reader = new ByteReader("configuration", bytes)
-  return reader.end(read(reader))
 }
 
 /** Reads a configuration, and refuses it if it breaks an invariant of {@link Membership}. */

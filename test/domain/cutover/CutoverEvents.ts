@@ -4,12 +4,14 @@
  * Each step is one turn of a real node: what the shell, the coordinator and the driver do between two waits,
  * in the same order. A violation within a step is recorded in `World.wrong`.
  */
+
 import * as Barrier from "../../../src/domain/cutover/Barrier.ts"
 import * as Machine from "../../../src/domain/cutover/CutoverMachine.ts"
 import * as Preflight from "../../../src/domain/cutover/Preflight.ts"
 import { CutoverInFlight } from "../../../src/domain/encryption/Errors.ts"
 import { NotLeader } from "../../../src/domain/engine/Errors.ts"
 import type { Term } from "../../../src/domain/Ids.ts"
+import { mayBeInLog } from "../../support/CutoverStates.ts"
 import {
   type Entry,
   factsOf,
@@ -157,7 +159,7 @@ function userEvents(rule: Rules, world: World): ReadonlyArray<Event> {
 /** Returns the events of callers, and the ends of the program's waits. */
 function callerEvents(rule: Rules, dispatch: Dispatch, world: World): ReadonlyArray<Event> {
   const isDraining = world.machine._tag === "Draining"
-  const mayTimeOut = Machine.mayBeInLog(world.machine) && world.caller === "waiting"
+  const mayTimeOut = mayBeInLog(world.machine) && world.caller === "waiting"
   const when = (condition: boolean, next: () => World): World | undefined =>
     condition ? next() : undefined
   const send = (event: Machine.CutoverEvent) => dispatch(world, world.run, event)

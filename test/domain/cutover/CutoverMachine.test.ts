@@ -1,8 +1,10 @@
 /** SPEC §12: every reachable state of the machine obeys the release rule and can return to idle. */
+
 import { describe, expect, it } from "vitest"
 import * as Machine from "../../../src/domain/cutover/CutoverMachine.ts"
 import { NotLeader } from "../../../src/domain/engine/Errors.ts"
 import type { LogIndex, Term } from "../../../src/domain/Ids.ts"
+import { mayBeInLog } from "../../support/CutoverStates.ts"
 
 const term = 3 as Term
 const index = 9 as LogIndex
@@ -69,13 +71,13 @@ function brokenRule({ actions, event, from, to }: Step): string | undefined {
   const opens = actions.some((action) => action._tag === "OpenBarrier")
   const isRelease =
     event._tag === "MarkerApplied" || event._tag === "TermLeft" || event._tag === "MarkerRefused"
-  if (opens && Machine.mayBeInLog(from.state) && !isRelease) return "opened early"
+  if (opens && mayBeInLog(from.state) && !isRelease) return "opened early"
   if (to.isBarrierClosed !== (to.state._tag !== "Idle")) return "shut without a run, or open in one"
   const cutsOver = event._tag === "MarkerApplied" && event.outcome._tag === "CutOver"
   const sets = actions.findIndex((action) => action._tag === "SetWrapFlag")
   const opensAt = actions.findIndex((action) => action._tag === "OpenBarrier")
   if (sets >= 0 && !cutsOver) return "flag set by something else than the marker"
-  if (cutsOver && Machine.mayBeInLog(from.state) && !(sets >= 0 && sets < opensAt)) {
+  if (cutsOver && mayBeInLog(from.state) && !(sets >= 0 && sets < opensAt)) {
     return "opened before the flag was set"
   }
   if (actions.some((action) => action._tag === "ProposeMarker") && event._tag !== "Drained") {
@@ -92,8 +94,7 @@ function brokenRule({ actions, event, from, to }: Step): string | undefined {
 }
 
 const isAwaited = (state: Machine.CutoverState): boolean =>
-  state._tag === "Draining" ||
-  (Machine.mayBeInLog(state) && "isAwaited" in state && state.isAwaited)
+  state._tag === "Draining" || (mayBeInLog(state) && "isAwaited" in state && state.isAwaited)
 
 describe("the cutover machine (SPEC §12)", () => {
   it("never opens the quiescence barrier while the marker's outcome is pending in the current term, in any reachable state", () => {
@@ -117,7 +118,7 @@ describe("the cutover machine (SPEC §12)", () => {
 
   it("is caught by the invariant check if a planted bug opens the barrier when the caller cancels after the marker is proposed", () => {
     const planted: typeof Machine.transition = (state, event) =>
-      Machine.mayBeInLog(state) && event._tag === "CallerLeft"
+      mayBeInLog(state) && event._tag === "CallerLeft"
         ? {
             state: Machine.idle,
             actions: [{ _tag: "End", end: { _tag: "CallerLeft" } }, { _tag: "OpenBarrier" }]

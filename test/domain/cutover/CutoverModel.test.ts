@@ -2,11 +2,13 @@
  * Runs the machine, the barrier and a model of the world through every order of events (SPEC §12, §13, §19
  * I7, I8, I11). The search visits every reachable state and checks its invariants.
  */
+
 import { describe, expect, it } from "vitest"
 import * as Barrier from "../../../src/domain/cutover/Barrier.ts"
 import * as Machine from "../../../src/domain/cutover/CutoverMachine.ts"
 import { NotLeader } from "../../../src/domain/engine/Errors.ts"
 import type { LogIndex } from "../../../src/domain/Ids.ts"
+import { mayBeInLog } from "../../support/CutoverStates.ts"
 import { eventsOf, isProgress } from "./CutoverEvents.ts"
 import { type Rules, rules, start, type World } from "./CutoverWorld.ts"
 
@@ -219,7 +221,7 @@ const bugs: Readonly<Record<string, readonly [broken: Partial<Rules>, wrong: str
   "responds to a caller that has cancelled": [
     {
       transition: planted((state, { _tag }) =>
-        _tag === "CallerLeft" && Machine.mayBeInLog(state) ? { state, actions: [] } : undefined
+        _tag === "CallerLeft" && mayBeInLog(state) ? { state, actions: [] } : undefined
       )
     },
     "answered a caller that is not waiting"

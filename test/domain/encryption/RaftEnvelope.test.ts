@@ -5,9 +5,9 @@ import * as Result from "effect/Result"
 import * as Schema from "effect/Schema"
 import { DataKey } from "../../../src/domain/encryption/DataKey.ts"
 import * as RaftEnvelope from "../../../src/domain/encryption/RaftEnvelope.ts"
-import * as StorageEnvelope from "../../../src/domain/encryption/StorageEnvelope.ts"
 import { GroupId, LogIndex, Term } from "../../../src/domain/Ids.ts"
 import * as ProposalEnvelope from "../../../src/domain/log/ProposalEnvelope.ts"
+import * as Encoders from "../../support/Encoders.ts"
 import { bytesOf, failureOf, flippedBits, hex } from "../bytes/Decoding.ts"
 import * as Samples from "./Samples.ts"
 
@@ -44,10 +44,10 @@ const aadOf = (at: { groupId: number; term: number; index: number }) => {
 
 describe("RaftEnvelope", () => {
   it("encrypts a sample to the expected fixed bytes, which are 34 bytes longer than the plaintext", () => {
-    expect(RaftEnvelope.seal(sealOptions, body)).toEqual(golden)
+    expect(Encoders.sealEntry(sealOptions, body)).toEqual(golden)
     expect(golden.length).toBe(body.length + RaftEnvelope.overheadBytes)
     const first = { groupId: GroupId.make(0), term: Samples.term(1), index: Samples.index(1) }
-    expect(RaftEnvelope.seal({ ...sealOptions, ...first }, Buffer.alloc(0))).toEqual(goldenEmpty)
+    expect(Encoders.sealEntry({ ...sealOptions, ...first }, Buffer.alloc(0))).toEqual(goldenEmpty)
     expect(Result.getOrThrow(open(golden))).toEqual(body)
   })
 
@@ -59,7 +59,7 @@ describe("RaftEnvelope", () => {
     "can be decrypted by an independent AES-GCM implementation, and decrypts what that implementation encrypted",
     { groupId: GroupId, term: Term, index: LogIndex, body: Schema.Uint8Array },
     ({ body, ...at }) => {
-      const sealed = RaftEnvelope.seal({ ...sealOptions, ...at }, body)
+      const sealed = Encoders.sealEntry({ ...sealOptions, ...at }, body)
       const other = gcm(raftKeyBytes(), raftKey.nonceOf(aadOf(at), body), aadOf(at))
       expect(other.decrypt(sealed.subarray(18))).toEqual(body)
       const theirs = Buffer.concat([sealed.subarray(0, 18), other.encrypt(body)])
@@ -78,7 +78,7 @@ describe("RaftEnvelope", () => {
   })
 
   it("fails to decrypt if it is truncated at any byte or has an extra byte", () => {
-    const long = RaftEnvelope.seal(sealOptions, Buffer.alloc(40))
+    const long = Encoders.sealEntry(sealOptions, Buffer.alloc(40))
     for (let length = 0; length < long.length; length++) {
       const reason = length < 34 ? "truncated" : "tagMismatch"
       expect(failureOf(open(long.subarray(0, length)))).toMatchObject({ reason })
@@ -111,7 +111,7 @@ describe("RaftEnvelope", () => {
     for (const keys of [Samples.holding(), Samples.holding(Samples.storageKey)]) {
       expect(failureOf(open(golden, { keys }))).toMatchObject({ keyId, reason: "unknownKeyId" })
     }
-    expect(() => RaftEnvelope.seal({ ...sealOptions, key: Samples.storageKey }, body)).toThrow(
+    expect(() => Encoders.sealEntry({ ...sealOptions, key: Samples.storageKey }, body)).toThrow(
       "raft data key"
     )
   })
@@ -137,7 +137,7 @@ describe("RaftEnvelope", () => {
       revision: Samples.revision(6),
       storeKey: hex("0000000000000007")
     }
-    const value = StorageEnvelope.seal(options, body)
+    const value = Encoders.sealValue(options, body)
     expect(failureOf(open(value))).toMatchObject({ reason: "tagMismatch" })
   })
 

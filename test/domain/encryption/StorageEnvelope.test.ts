@@ -6,6 +6,7 @@ import * as Schema from "effect/Schema"
 import { DataKey } from "../../../src/domain/encryption/DataKey.ts"
 import * as StorageEnvelope from "../../../src/domain/encryption/StorageEnvelope.ts"
 import { GroupId, Revision } from "../../../src/domain/Ids.ts"
+import * as Encoders from "../../support/Encoders.ts"
 import { bytesOf, failureOf, flippedBits, hex } from "../bytes/Decoding.ts"
 import * as Samples from "./Samples.ts"
 
@@ -39,7 +40,7 @@ const aadOf = (at: { groupId: number; revision: number; storeKey: Uint8Array }) 
 
 describe("StorageEnvelope", () => {
   it("encrypts a sample to the expected fixed bytes, which are 34 bytes longer than the plaintext", () => {
-    expect(StorageEnvelope.seal(sealOptions, value)).toEqual(golden)
+    expect(Encoders.sealValue(sealOptions, value)).toEqual(golden)
     expect(golden.length).toBe(value.length + StorageEnvelope.overheadBytes)
     expect(Result.getOrThrow(open(golden))).toEqual(value)
   })
@@ -52,7 +53,7 @@ describe("StorageEnvelope", () => {
     "can be decrypted by an independent AES-GCM implementation, and decrypts what that implementation encrypted",
     { groupId: GroupId, revision: Revision, storeKey: Schema.Uint8Array, value: Schema.Uint8Array },
     ({ value, ...at }) => {
-      const sealed = StorageEnvelope.seal({ ...sealOptions, ...at }, value)
+      const sealed = Encoders.sealValue({ ...sealOptions, ...at }, value)
       const other = gcm(storageKeyBytes(), storageKey.nonceOf(aadOf(at), value), aadOf(at))
       expect(other.decrypt(sealed.subarray(18))).toEqual(value)
       const theirs = Buffer.concat([sealed.subarray(0, 18), other.encrypt(value)])
@@ -79,7 +80,7 @@ describe("StorageEnvelope", () => {
   })
 
   it("fails to decrypt if it is truncated at any byte or has an extra byte", () => {
-    const long = StorageEnvelope.seal(sealOptions, Buffer.alloc(40))
+    const long = Encoders.sealValue(sealOptions, Buffer.alloc(40))
     for (let length = 0; length < long.length; length++) {
       const reason = length < 34 ? "truncated" : "tagMismatch"
       expect(failureOf(open(long.subarray(0, length)))).toMatchObject({ reason })
@@ -110,7 +111,7 @@ describe("StorageEnvelope", () => {
     for (const keys of [Samples.holding(), Samples.holding(Samples.raftKey)]) {
       expect(failureOf(open(golden, { keys }))).toMatchObject({ keyId, reason: "unknownKeyId" })
     }
-    expect(() => StorageEnvelope.seal({ ...sealOptions, key: Samples.raftKey }, value)).toThrow(
+    expect(() => Encoders.sealValue({ ...sealOptions, key: Samples.raftKey }, value)).toThrow(
       "storage data key"
     )
   })
@@ -126,7 +127,7 @@ describe("StorageEnvelope", () => {
   })
 
   it("encrypts the same input to the same bytes, so that all replicas store the same ciphertext", () => {
-    const again = StorageEnvelope.seal(
+    const again = Encoders.sealValue(
       { ...sealOptions, storeKey: Uint8Array.from(place.storeKey) },
       value
     )

@@ -1,6 +1,7 @@
 /**
  * SPEC §5: the test vectors follow from the specification's rules, and the code writes exactly these bytes.
  */
+
 import { createDecipheriv, createHmac, hkdfSync } from "node:crypto"
 import { expect, it } from "vitest"
 import {
@@ -8,8 +9,6 @@ import {
   KeyEncryptionKey,
   type KeyPurpose
 } from "../../../src/domain/encryption/DataKey.ts"
-import * as RaftEnvelope from "../../../src/domain/encryption/RaftEnvelope.ts"
-import * as StorageEnvelope from "../../../src/domain/encryption/StorageEnvelope.ts"
 import * as WrappedDek from "../../../src/domain/encryption/WrappedDek.ts"
 import type {
   ClusterId,
@@ -26,6 +25,7 @@ import * as SealedNodeKey from "../../../src/domain/peer/SealedNodeKey.ts"
 import * as ResultEnvelope from "../../../src/domain/session/ResultEnvelope.ts"
 import { SnapshotFileWriter } from "../../../src/domain/snapshot/SnapshotFile.ts"
 import * as SnapshotProof from "../../../src/domain/snapshot/SnapshotProof.ts"
+import * as Encoders from "../../support/Encoders.ts"
 import * as Manual from "../../support/Manual.ts"
 
 const hex = (digits: string | undefined) => Buffer.from(digits!, "hex")
@@ -56,9 +56,9 @@ const names = NameKeys.make(groupId, { salt: Buffer.alloc(16, 0x55), plaintextUn
 const sealers: Record<string, (plaintext: Buffer) => Uint8Array> = {
   "wrapped DEK": () => wrapped,
   raft: (body) =>
-    RaftEnvelope.seal({ key: dataKey("raft"), groupId, term: 3 as Term, index }, body),
+    Encoders.sealEntry({ key: dataKey("raft"), groupId, term: 3 as Term, index }, body),
   storage: (value) =>
-    StorageEnvelope.seal({ key, groupId, revision, storeKey: Buffer.from("a") }, value),
+    Encoders.sealValue({ key, groupId, revision, storeKey: Buffer.from("a") }, value),
   result: (result) => {
     const sessionId = "44".repeat(16) as SessionId
     return ResultEnvelope.seal(key, { groupId, index, position: 2, sessionId, sequence: 9 }, result)

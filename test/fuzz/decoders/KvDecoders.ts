@@ -1,4 +1,5 @@
 /** The key-value store's requests, results and values, and what operators type or import (SPEC §7). */
+
 import { crc32 } from "node:zlib"
 import * as Result from "effect/Result"
 import * as KvFrame from "../../../src/domain/api/KvFrame.ts"
@@ -15,6 +16,7 @@ import * as Value from "../../../src/domain/kv/Value.ts"
 import type { SessionId } from "../../../src/domain/log/Request.ts"
 import * as BootstrapList from "../../../src/domain/peer/BootstrapList.ts"
 import { UpgradeUnfinished } from "../../../src/domain/watch/Errors.ts"
+import * as Encoders from "../../support/Encoders.ts"
 import { type Decoder, piecesOf, refused, unsaid, type Verdict } from "../Decoder.ts"
 import { codec } from "./Codec.ts"
 
@@ -192,10 +194,10 @@ export const decoders: ReadonlyArray<Decoder> = [
       { ...stored, lease: null },
       { ...stored, lease: "ab".repeat(16) as LeaseId },
       { ...stored, lease: null, expiresAt: 2 ** 40 }
-    ].map(KvFrame.encodeFound),
+    ].map(Encoders.encodeFound),
     refusals: malformed,
     decode: KvFrame.decodeFound,
-    encode: KvFrame.encodeFound
+    encode: Encoders.encodeFound
   }),
   codec({
     name: "frame-of-keys",

@@ -1,5 +1,7 @@
 /** The formats that arrive at the peer port (SPEC §3, §9, §16). */
+
 import * as Result from "effect/Result"
+import { ByteReader } from "../../../src/domain/bytes/ByteReader.ts"
 import { ByteWriter } from "../../../src/domain/bytes/ByteWriter.ts"
 import { DataKey } from "../../../src/domain/encryption/DataKey.ts"
 import type {
@@ -186,6 +188,12 @@ const textDecoder = <A>(
   }
 })
 
+const encodeMembership = (membership: Membership.Membership): Buffer =>
+  MembershipRecord.write(
+    ByteWriter.allocate(MembershipRecord.bytesOf(membership)),
+    membership
+  ).done()
+
 export const decoders: ReadonlyArray<Decoder> = [
   textDecoder(
     {
@@ -303,11 +311,12 @@ export const decoders: ReadonlyArray<Decoder> = [
   codec({
     name: "configuration",
     modules: ["domain/raft/MembershipRecord.ts"],
-    seeds: [joint, Membership.make([member(1), member(2)], [member(9)])].map(
-      MembershipRecord.encode
-    ),
+    seeds: [joint, Membership.make([member(1), member(2)], [member(9)])].map(encodeMembership),
     refusals: malformed,
-    decode: MembershipRecord.decode,
-    encode: MembershipRecord.encode
+    decode: (bytes) => {
+      const reader = new ByteReader("configuration", bytes)
+      return reader.end(MembershipRecord.read(reader))
+    },
+    encode: encodeMembership
   })
 ]

@@ -1,4 +1,5 @@
 /** The state's tables, membership changes, and encrypted envelopes (SPEC §4, §5, §8, §15). */
+
 import * as Result from "effect/Result"
 import * as Command from "../../../src/domain/encryption/Command.ts"
 import { DataKey, KeyEncryptionKey } from "../../../src/domain/encryption/DataKey.ts"
@@ -32,6 +33,7 @@ import * as Membership from "../../../src/domain/raft/Membership.ts"
 import * as MembershipChange from "../../../src/domain/raft/MembershipChange.ts"
 import * as ResultEnvelope from "../../../src/domain/session/ResultEnvelope.ts"
 import * as SessionRecord from "../../../src/domain/session/SessionRecord.ts"
+import * as Encoders from "../../support/Encoders.ts"
 import type { Decoder } from "../Decoder.ts"
 import { bodyOf, codec, groupId, inputOf, sealedAs, sealedRows, seedOf, tableOf } from "./Codec.ts"
 import { incarnation, nodeName } from "./LogDecoders.ts"
@@ -305,18 +307,18 @@ const envelopes: ReadonlyArray<Decoder> = [
   codec({
     name: "raft-envelope",
     modules: ["domain/encryption/RaftEnvelope.ts", "domain/encryption/Envelope.ts"],
-    seeds: [RaftEnvelope.seal({ ...place, key: raftDek }, plaintext)],
+    seeds: [Encoders.sealEntry({ ...place, key: raftDek }, plaintext)],
     refusals: ["RaftUnwrapFailed"],
     decode: (sealed) => RaftEnvelope.open({ ...place, keys }, sealed),
-    encode: (body) => RaftEnvelope.seal({ ...place, key: raftDek }, body)
+    encode: (body) => Encoders.sealEntry({ ...place, key: raftDek }, body)
   }),
   codec({
     name: "storage-envelope",
     modules: ["domain/encryption/StorageEnvelope.ts"],
-    seeds: [StorageEnvelope.seal({ ...storePlace, key: storageDek }, plaintext)],
+    seeds: [Encoders.sealValue({ ...storePlace, key: storageDek }, plaintext)],
     refusals: ["EnvelopeRefused"],
     decode: (sealed) => StorageEnvelope.open({ ...storePlace, keys }, sealed),
-    encode: (value) => StorageEnvelope.seal({ ...storePlace, key: storageDek }, value)
+    encode: (value) => Encoders.sealValue({ ...storePlace, key: storageDek }, value)
   }),
   codec({
     name: "result-envelope",

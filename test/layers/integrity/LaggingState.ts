@@ -1,10 +1,10 @@
 /** A small state on LMDB, and the entries of all kinds by which it lags behind its log. */
+
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Result from "effect/Result"
 import { Applier, type Parts } from "../../../src/domain/apply/Applier.ts"
 import * as ReplicatedState from "../../../src/domain/apply/ReplicatedState.ts"
-import * as RaftEnvelope from "../../../src/domain/encryption/RaftEnvelope.ts"
 import * as Registration from "../../../src/domain/encryption/Registration.ts"
 import * as SidecarState from "../../../src/domain/encryption/SidecarState.ts"
 import type { KeyId, LogIndex, Term } from "../../../src/domain/Ids.ts"
@@ -32,6 +32,7 @@ import {
   storageKey,
   text
 } from "../../domain/apply/Replica.ts"
+import * as Encoders from "../../support/Encoders.ts"
 
 export interface Variant {
   readonly isEncrypted: boolean
@@ -100,7 +101,7 @@ class Script {
     const index = (this.applier.position.index + 1) as LogIndex
     const plain = Payload.encode(payload as Payload.Payload)
     const body = SidecarState.isEntrySealed(this.applier.sidecar, index)
-      ? RaftEnvelope.seal({ key: raftKey, groupId, term: 1 as Term, index }, plain)
+      ? Encoders.sealEntry({ key: raftKey, groupId, term: 1 as Term, index }, plain)
       : plain
     this.entry("normal", ProposalEnvelope.encode({ proposalId: 1n as never, body }))
   }

@@ -36,7 +36,7 @@ export const all: Readonly<Record<string, PlantedFault>> = {
       edit(
         "layers/requests/KvReads",
         "refusalOf(() => [key]) ??",
-        "(refusalOf(() => [key]) && KvFrame.encodeFound(undefined)) ??"
+        "(refusalOf(() => [key]) && Uint8Array.of(4 /* NotFound */)) ??"
       )
     ],
     violation: /^hidden:/
