@@ -5,24 +5,17 @@
 import * as Effect from "effect/Effect"
 import type { KvStore } from "../../services/requests/KvStore.ts"
 
-/** Logs `message`, unless `topic` has had its warning. The default topic is the message. */
-export type WarnOnce = (
-  store: KvStore["Service"],
-  message: string,
-  topic?: string
-) => Effect.Effect<void>
-
-/** A topic can be a prefix, and a program may have a prefix for each of its users. */
+/** A topic is a message, which can name a prefix, and a program may have a prefix for each of its users. */
 const topicsMax = 64
 
 /** Each kind of warning makes its own function, so that it cannot use up the topics of another kind. */
-export function make(): WarnOnce {
+export function make(): (store: KvStore["Service"], message: string) => Effect.Effect<void> {
   const topicsOfStores = new WeakMap<KvStore["Service"], Set<string>>()
-  return (store, message, topic = message) =>
+  return (store, message) =>
     Effect.suspend(() => {
       const topics = topicsOfStores.get(store) ?? new Set<string>()
-      if (topics.has(topic) || topics.size >= topicsMax) return Effect.void
-      topicsOfStores.set(store, topics.add(topic))
+      if (topics.has(message) || topics.size >= topicsMax) return Effect.void
+      topicsOfStores.set(store, topics.add(message))
       return Effect.logWarning(message)
     })
 }
