@@ -220,28 +220,23 @@ export function loadHead(
   state: StateReader,
   groupId: GroupId
 ): Result.Result<Head | undefined, LoadFailure> {
-  return reading(() => loadHeadOrThrow(state, groupId))
-}
-
-function loadHeadOrThrow(
-  state: StateReader,
-  groupId: GroupId
-): Result.Result<Head | undefined, LoadFailure> {
-  const appliedBytes = state.get("applied", singleton)
-  const sidecarBytes = state.get("sidecar", singleton)
-  const isEmpty = (table: Table) => state.range(table, { limit: 1 }).length === 0
-  if (!appliedBytes && !sidecarBytes && isEmpty("applied") && isEmpty("sidecar"))
-    return Result.succeed(undefined)
-  if (appliedBytes === undefined) return missingRecord("applied", groupId)
-  if (sidecarBytes === undefined) return missingRecord("sidecar", groupId)
-  return Result.gen(function* () {
-    const { sidecarChecksum, ...applied } = yield* AppliedRecord.decode(groupId, appliedBytes)
-    const sidecar = yield* SidecarRecord.decodeRecord(groupId, sidecarBytes)
-    if (Record.checksumIn(sidecarBytes) !== sidecarChecksum) {
-      return yield* Result.fail(new SidecarOfAnotherCommit({ appliedIndex: applied.index }))
-    }
-    const registry = yield* WriterRecord.decodeTable(groupId, state.range("writers", {}))
-    return { applied, registry, sidecar, sidecarChecksum }
+  return reading<Head | undefined, LoadFailure>(() => {
+    const appliedBytes = state.get("applied", singleton)
+    const sidecarBytes = state.get("sidecar", singleton)
+    const isEmpty = (table: Table) => state.range(table, { limit: 1 }).length === 0
+    if (!appliedBytes && !sidecarBytes && isEmpty("applied") && isEmpty("sidecar"))
+      return Result.succeed(undefined)
+    if (appliedBytes === undefined) return missingRecord("applied", groupId)
+    if (sidecarBytes === undefined) return missingRecord("sidecar", groupId)
+    return Result.gen(function* () {
+      const { sidecarChecksum, ...applied } = yield* AppliedRecord.decode(groupId, appliedBytes)
+      const sidecar = yield* SidecarRecord.decodeRecord(groupId, sidecarBytes)
+      if (Record.checksumIn(sidecarBytes) !== sidecarChecksum) {
+        return yield* Result.fail(new SidecarOfAnotherCommit({ appliedIndex: applied.index }))
+      }
+      const registry = yield* WriterRecord.decodeTable(groupId, state.range("writers", {}))
+      return { applied, registry, sidecar, sidecarChecksum }
+    })
   })
 }
 
@@ -252,34 +247,29 @@ export function load(
   state: StateReader,
   groupId: GroupId
 ): Result.Result<ReplicatedState | undefined, LoadFailure> {
-  return reading(() => loadOrThrow(state, groupId))
-}
-
-function loadOrThrow(
-  state: StateReader,
-  groupId: GroupId
-): Result.Result<ReplicatedState | undefined, LoadFailure> {
-  return Result.gen(function* () {
-    const head = yield* loadHead(state, groupId)
-    if (head === undefined) return undefined
-    const members = yield* MembersRecord.decodeTable(groupId, state.range("members", {}))
-    const rows = state.range("sidecar", {})
-    const optional = <A>({ decode, key }: OptionalRecord<A>) => {
-      const row = rows.find((one) => Buffer.compare(one.key, key) === 0)
-      return row === undefined ? Result.succeed(undefined) : decode(groupId, row.value)
-    }
-    const records = {
-      resealing: yield* optional(RewriteRecord),
-      seals: yield* optional(SealsRecord),
-      history: yield* optional(HistoryRecord),
-      keyDates: yield* optional(KeyDates),
-      purge: yield* optional(PurgeRecord)
-    }
-    // An optional record with a damaged key looks absent, so every stored row must have been loaded.
-    const loadedCount = [head, ...Object.values(records)].filter(Boolean).length
-    if (rows.length > loadedCount) return yield* missingRecord("sidecar", groupId)
-    return new ReplicatedState({ ...head, ...records, groupId, members })
-  })
+  return reading(() =>
+    Result.gen(function* () {
+      const head = yield* loadHead(state, groupId)
+      if (head === undefined) return undefined
+      const members = yield* MembersRecord.decodeTable(groupId, state.range("members", {}))
+      const rows = state.range("sidecar", {})
+      const optional = <A>({ decode, key }: OptionalRecord<A>) => {
+        const row = rows.find((one) => Buffer.compare(one.key, key) === 0)
+        return row === undefined ? Result.succeed(undefined) : decode(groupId, row.value)
+      }
+      const records = {
+        resealing: yield* optional(RewriteRecord),
+        seals: yield* optional(SealsRecord),
+        history: yield* optional(HistoryRecord),
+        keyDates: yield* optional(KeyDates),
+        purge: yield* optional(PurgeRecord)
+      }
+      // An optional record with a damaged key looks absent, so every stored row must have been loaded.
+      const loadedCount = [head, ...Object.values(records)].filter(Boolean).length
+      if (rows.length > loadedCount) return yield* missingRecord("sidecar", groupId)
+      return new ReplicatedState({ ...head, ...records, groupId, members })
+    })
+  )
 }
 
 interface OptionalRecord<A> {
