@@ -142,10 +142,10 @@ it.live("a long import shows its progress only on a terminal", (context) =>
       spawnSync("script", ["-qec", command, "/dev/null"], { encoding: "utf8" }).stdout
     const shown = printed(importing())
     assert.match(shown, /MiB\/s/)
-    assert.isTrue(shown.endsWith(`${cleared}imported 1 pairs, revision 1\r\n`), shown)
+    assert.isTrue(shown.endsWith(`${cleared}imported 1 pair, revision 1\r\n`), shown)
     assert.match(printed(importing("--json")), /^\{"count":1,"revision":2\}\r\n$/)
     const piped = spawnSync("sh", ["-c", importing()], { encoding: "utf8" })
-    assert.deepStrictEqual([piped.stdout, piped.stderr], ["imported 1 pairs, revision 3\n", ""])
+    assert.deepStrictEqual([piped.stdout, piped.stderr], ["imported 1 pair, revision 3\n", ""])
   }).pipe(Effect.scoped)
 )
 

@@ -102,7 +102,7 @@ describe("`kv export` to a shared stream", () => {
         yield* run(["kv", "export", ...to, ...flags], "2>&1 | cat >FILE")
         expect(text()).toMatch(/\}\nsealog: skipped 1 leased keys[^\n]*\n$/)
         rescue(yield* importation)
-        expect((yield* importation).stdout).toMatch(/^imported 1 pairs/)
+        expect((yield* importation).stdout).toMatch(/^imported 1 pair,/)
       }
     })
   )

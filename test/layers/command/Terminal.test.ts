@@ -87,6 +87,6 @@ it.live(
       yield* CommandInProcess.run(["kv", "put", "k", "two\nlines", ...at])
       const { shown: input } = yield* atTerminal(`kv export ${at.join(" ")}`)
       const { stdout } = yield* CommandInProcess.run(["kv", "import", ...at], { input })
-      expect(stdout).toMatch(/^imported 1 pairs/)
+      expect(stdout).toMatch(/^imported 1 pair,/)
     })
 )
