@@ -27,6 +27,7 @@ import * as SystemReason from "../operations/SystemReason.ts"
 import * as AccessPem from "./AccessPem.ts"
 import * as Client from "./Client.ts"
 import { AnswerIsNo } from "./Failure.ts"
+import * as Flags from "./Flags.ts"
 import * as Listing from "./Listing.ts"
 import * as Output from "./Output.ts"
 import * as Progress from "./Progress.ts"
@@ -103,7 +104,7 @@ const add = Command.make(
         (text) => Buffer.byteLength(text) <= Limits.keyBytesMax,
         () => `Expected at most ${Limits.keyBytesMax} bytes`
       ),
-      Client.given
+      Flags.given
     ),
     out: Flag.String("out").pipe(
       Flag.withMetavar("FILE"),

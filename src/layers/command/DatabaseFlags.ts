@@ -1,7 +1,6 @@
 /** The flags that name a log in PostgreSQL, for `sealog serve` and `sealog log move`. */
 import * as Flag from "effect/cli/Flag"
 import * as Effect from "effect/Effect"
-import * as Option from "effect/Option"
 import * as Limits from "../../domain/Limits.ts"
 import * as Flags from "./Flags.ts"
 import { CommandProcess } from "./Process.ts"
@@ -37,14 +36,12 @@ export const others: {
       () => "Expected a name; the URL belongs to --database"
     ),
     Flag.withDescription(`Name of the log in the database. Default: ${defaultLog}`),
-    Flag.optional,
-    Flag.map(Option.getOrUndefined)
+    Flags.given
   ),
-  databasePasswordFile: Flags.textFlag("database-password-file").pipe(
-    Flag.withMetavar("FILE"),
-    Flag.withDescription("File with the database's password; it is read for each new connection"),
-    Flag.optional,
-    Flag.map(Option.getOrUndefined)
+  databasePasswordFile: Flags.optionalSetting(
+    "database-password-file",
+    "FILE",
+    "File with the database's password; it is read for each new connection"
   )
 }
 

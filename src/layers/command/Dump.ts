@@ -7,7 +7,6 @@
 import * as Command from "effect/cli/Command"
 import * as Flag from "effect/cli/Flag"
 import * as Effect from "effect/Effect"
-import * as Option from "effect/Option"
 import * as Flags from "./Flags.ts"
 import type * as LogDump from "./LogDump.ts"
 import * as Move from "./Move.ts"
@@ -41,13 +40,10 @@ const dumpLog = Command.make(
       Flag.withDefault(false)
     )
   },
-  Effect.fnUntraced(function* ({ directory, from, raw, until }) {
+  Effect.fnUntraced(function* (options) {
     const isJson = yield* Output.Json
     const { entries } = yield* Effect.promise(() => import("./LogDump.ts"))
-    yield* entries(
-      { directory, raw, from: Option.getOrUndefined(from), until: Option.getOrUndefined(until) },
-      (entry) => Output.line(isJson ? JSON.stringify(entry) : textOf(entry))
-    )
+    yield* entries(options, (entry) => Output.line(isJson ? JSON.stringify(entry) : textOf(entry)))
   })
 ).pipe(Command.withDescription("Print the log of a stopped node, one line for each entry"))
 

@@ -42,6 +42,18 @@ export const newFile: Flag.Flag<string> = Flag.String("out").pipe(
 export const textFlag = (name: string): Flag.Flag<string> =>
   Flag.String(name).pipe(Flag.withFallbackConfig(Config.String(variableOf(name))))
 
+/** Makes a flag optional. An omitted flag is `undefined`. */
+export const given = <A>(flag: Flag.Flag<A>): Flag.Flag<A | undefined> =>
+  Flag.map(Flag.optional(flag), Option.getOrUndefined)
+
+/** Creates an optional string flag. */
+export const optionalText = (name: string, metavar: string, description: string) =>
+  Flag.String(name).pipe(Flag.withMetavar(metavar), Flag.withDescription(description), given)
+
+/** Like {@link optionalText}, for a flag that falls back to its environment variable. */
+export const optionalSetting = (name: string, metavar: string, description: string) =>
+  textFlag(name).pipe(Flag.withMetavar(metavar), Flag.withDescription(description), given)
+
 /**
  * Creates a boolean flag that is off by default. The flag never consumes the next argument, so in
  * `kv delete --dry-run true`, the word `true` is the key.
@@ -109,7 +121,7 @@ export const listen = endpointFlag("listen", 0).pipe(
 
 export const advertise = endpointFlag("advertise", 1).pipe(
   Flag.withDescription("Address that clients use to reach this node, if it differs from --listen"),
-  Flag.optional
+  given
 )
 
 export const allowLocalUsers: Flag.Flag<boolean> = Flag.Boolean("allow-local-users").pipe(
@@ -124,7 +136,7 @@ export const metricsListen = endpointFlag("metrics-listen", 0).pipe(
   Flag.withDescription(
     "Address for /metrics and /healthz, which are off by default. A non-loopback address uses HTTPS"
   ),
-  Flag.optional
+  given
 )
 
 export const metricsNeedAccess = Flag.Boolean("metrics-need-access").pipe(
@@ -140,15 +152,17 @@ export const localListen = (port: number) =>
     Flag.withDefault({ host: "127.0.0.1", port })
   )
 
-const tlsFile = (name: string, description: string) =>
-  textFlag(name).pipe(Flag.withMetavar("FILE"), Flag.withDescription(description), Flag.optional)
-
-export const tlsCertificateFile = tlsFile(
+export const tlsCertificateFile = optionalSetting(
   "tls-cert-file",
+  "FILE",
   "PEM certificate for ordinary TLS clients, which do not check the cluster's fingerprint. The file is reloaded when it changes"
 )
 
-export const tlsKeyFile = tlsFile("tls-key-file", "PEM private key for --tls-cert-file")
+export const tlsKeyFile = optionalSetting(
+  "tls-key-file",
+  "FILE",
+  "PEM private key for --tls-cert-file"
+)
 
 export const bootstrap = textFlag("bootstrap").pipe(
   Flag.withMetavar("NAME=HOST:PORT,…"),
@@ -159,15 +173,13 @@ export const bootstrap = textFlag("bootstrap").pipe(
   Flag.withDescription(
     "Names and peer addresses of the founding members of a new cluster; must be the same on each node"
   ),
-  Flag.optional
+  given
 )
 
-export const bootstrapSecret = textFlag("bootstrap-secret").pipe(
-  Flag.withMetavar("FILE"),
-  Flag.withDescription(
-    "Secret shared by the --bootstrap nodes; required if they run on several machines"
-  ),
-  Flag.optional
+export const bootstrapSecret = optionalSetting(
+  "bootstrap-secret",
+  "FILE",
+  "Secret shared by the --bootstrap nodes; required if they run on several machines"
 )
 
 export const join = textFlag("join").pipe(
@@ -180,24 +192,22 @@ export const join = textFlag("join").pipe(
   Flag.withDescription(
     "Invitation from `member invite`; for a cluster on one machine, a member's peer address also works"
   ),
-  Flag.optional
+  given
 )
 
 export const peerListen = endpointFlag("peer-listen", 1).pipe(
   Flag.withDescription("Address to listen on for the other members"),
-  Flag.optional
+  given
 )
 
 export const peerAdvertise = endpointFlag("peer-advertise", 1).pipe(
   Flag.withDescription(
     "Address that other members use to reach this node, if it differs from --peer-listen; host names are resolved on each connection"
   ),
-  Flag.optional
+  given
 )
 
-export const electionTimeoutMillis: Flag.Flag<Option.Option<number>> = textFlag(
-  "election-timeout"
-).pipe(
+export const electionTimeoutMillis = textFlag("election-timeout").pipe(
   Flag.withMetavar("DURATION"),
   Flag.filterMap(
     (text) =>
@@ -210,29 +220,25 @@ export const electionTimeoutMillis: Flag.Flag<Option.Option<number>> = textFlag(
   Flag.withDescription(
     "How long to wait for a silent leader, or for a connection to a member; 1s to 10s. Default: 1s"
   ),
-  Flag.optional
+  given
 )
 
-export const kekFile = textFlag("kek-file").pipe(
-  Flag.withMetavar("FILE"),
-  Flag.withDescription(
-    "File that contains the key-encryption key (KEK); encryption requires a KEK"
-  ),
-  Flag.optional
+export const kekFile = optionalSetting(
+  "kek-file",
+  "FILE",
+  "File that contains the key-encryption key (KEK); encryption requires a KEK"
 )
 
-export const kekVariable = textFlag("kek-env").pipe(
-  Flag.withMetavar("VARIABLE"),
-  Flag.withDescription("Environment variable that contains the KEK as text; for tests and CI only"),
-  Flag.optional
+export const kekVariable = optionalSetting(
+  "kek-env",
+  "VARIABLE",
+  "Environment variable that contains the KEK as text; for tests and CI only"
 )
 
-export const kekCommand = textFlag("kek-command").pipe(
-  Flag.withMetavar("COMMAND"),
-  Flag.withDescription(
-    "Shell command that prints the KEK, such as the client of a key management service"
-  ),
-  Flag.optional
+export const kekCommand = optionalSetting(
+  "kek-command",
+  "COMMAND",
+  "Shell command that prints the KEK, such as the client of a key management service"
 )
 
 export const kekPkcs11 = textFlag("kek-pkcs11").pipe(
@@ -242,7 +248,7 @@ export const kekPkcs11 = textFlag("kek-pkcs11").pipe(
     () => "Expected pkcs11:token=TOKEN;object=KEY?module-path=LIBRARY&pin-source=FILE"
   ),
   Flag.withDescription("URI of a key in a PKCS#11 token, from which the KEK is derived"),
-  Flag.optional
+  given
 )
 
 /** A stray comma must not become the empty prefix, which would log every name. */
@@ -283,7 +289,7 @@ export const otlpEndpoint = textFlag("otlp-endpoint").pipe(
     () => "Expected a URL, such as http://127.0.0.1:4318"
   ),
   Flag.withDescription("Send a span for each request to this OpenTelemetry collector"),
-  Flag.optional
+  given
 )
 
 /** The variable that sets the log level if `--log-level` is omitted. */
@@ -437,5 +443,5 @@ export const logIndex = (name: string) =>
       (index) => (index >= 0 ? Option.some(index as LogIndex) : Option.none()),
       () => "Expected a log index, 0 or more"
     ),
-    Flag.optional
+    given
   )

@@ -16,13 +16,10 @@ export const command = Command.make(
   "http",
   {
     listen: Flags.localListen(7080),
-    tokens: Client.given(
-      Flag.String("tokens").pipe(
-        Flag.withMetavar("FILE"),
-        Flag.withDescription(
-          "File with one `NAME TOKEN` line per client; a line `NAME TOKEN read` gives read-only access. Default: generate one token and print it"
-        )
-      )
+    tokens: Flags.optionalText(
+      "tokens",
+      "FILE",
+      "File with one `NAME TOKEN` line per client; a line `NAME TOKEN read` gives read-only access. Default: generate one token and print it"
     ),
     hostNames: Flag.String("host-name").pipe(
       Flag.withMetavar("NAME"),

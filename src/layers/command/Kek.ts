@@ -13,10 +13,8 @@ import { randomFillSync } from "node:crypto"
 import { open, unlink } from "node:fs/promises"
 import { dirname } from "node:path"
 import * as Command from "effect/cli/Command"
-import * as Flag from "effect/cli/Flag"
 import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
-import * as Option from "effect/Option"
 import * as ErrorCode from "../../domain/ErrorCode.ts"
 import { keyBytes } from "../../domain/encryption/DataKey.ts"
 import type { Pkcs11Key } from "../../domain/encryption/Pkcs11Uri.ts"
@@ -71,12 +69,10 @@ class KekPlaceMissing extends Data.TaggedError("KekPlaceMissing") {
 const generate = Command.make(
   "generate",
   {
-    out: Flag.optional(Flags.newFile),
+    out: Flags.given(Flags.newFile),
     kekPkcs11: Flags.kekPkcs11
   },
-  Effect.fnUntraced(function* (options) {
-    const path = Option.getOrUndefined(options.out)
-    const key = Option.getOrUndefined(options.kekPkcs11)
+  Effect.fnUntraced(function* ({ kekPkcs11: key, out: path }) {
     if ((path === undefined) === (key === undefined)) return yield* new KekPlaceMissing()
     return yield* key === undefined ? generateInFile(path!) : generateInToken(key)
   })

@@ -1,10 +1,9 @@
 /** Loads the KEK for a command. All commands, including `serve`, share the same `--kek-…` flags. */
 import * as Context from "effect/Context"
-import * as Flag from "effect/cli/Flag"
+import type * as Flag from "effect/cli/Flag"
 import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
 import type * as Layer from "effect/Layer"
-import * as Option from "effect/Option"
 import * as Record from "effect/Record"
 import type { KeyEncryptionKey } from "../../domain/encryption/DataKey.ts"
 import type { KekUnavailable } from "../../domain/encryption/Errors.ts"
@@ -28,14 +27,11 @@ export interface KekFlags {
   readonly kekPkcs11: Pkcs11Key | undefined
 }
 
-const orUndefined = <A>(flag: Flag.Flag<Option.Option<A>>): Flag.Flag<A | undefined> =>
-  Flag.map(flag, Option.getOrUndefined)
-
 export const flags: { readonly [Name in keyof KekFlags]: Flag.Flag<KekFlags[Name]> } = {
-  kekFile: orUndefined(Flags.kekFile),
-  kekVariable: orUndefined(Flags.kekVariable),
-  kekCommand: orUndefined(Flags.kekCommand),
-  kekPkcs11: orUndefined(Flags.kekPkcs11)
+  kekFile: Flags.kekFile,
+  kekVariable: Flags.kekVariable,
+  kekCommand: Flags.kekCommand,
+  kekPkcs11: Flags.kekPkcs11
 }
 
 /** The command needs a KEK, but no KEK flag was passed. */

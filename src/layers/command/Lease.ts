@@ -25,7 +25,7 @@ export const leaseId = Argument.String("LEASE").pipe(
 )
 
 /** The `--lease` flag of `kv put`. */
-export const flag = Client.given(
+export const flag = Flags.given(
   Flag.String("lease").pipe(
     Flag.withMetavar("LEASE"),
     Flag.withDescription("Attach the key to this lease; the key is deleted when the lease ends"),

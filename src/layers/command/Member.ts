@@ -19,6 +19,7 @@ import * as RemoveCompromised from "../operations/RemoveCompromised.ts"
 import * as ReplaceMember from "../operations/ReplaceMember.ts"
 import type * as ProcedureClient from "../procedures/ProcedureClient.ts"
 import * as Client from "./Client.ts"
+import * as Flags from "./Flags.ts"
 import * as Listing from "./Listing.ts"
 import * as MemberProgress from "./MemberProgress.ts"
 import * as Output from "./Output.ts"
@@ -139,12 +140,12 @@ const accept = Command.make(
     id: Flag.Int("id").pipe(
       Flag.withDescription("Member number; needed only if several nodes have the same name"),
       Flag.filterMap(Option.liftPredicate(Schema.is(MemberId)), () => "Expected a member's number"),
-      Flag.optional
+      Flags.given
     )
   },
   Effect.fnUntraced(function* ({ id, name: nodeName, ...flags }) {
     const client = yield* Client.connect(flags)
-    const outcome = yield* client.acceptMember(nodeName, Option.getOrUndefined(id))
+    const outcome = yield* client.acceptMember(nodeName, id)
     const text = `this node accepts ${nodeName} (member ${outcome.id}) from now on`
     yield* Output.answer({ json: outcome, text })
   }, Effect.scoped)

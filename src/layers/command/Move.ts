@@ -2,7 +2,6 @@
 import * as Command from "effect/cli/Command"
 import * as Flag from "effect/cli/Flag"
 import * as Effect from "effect/Effect"
-import * as Option from "effect/Option"
 import * as DatabaseFlags from "./DatabaseFlags.ts"
 import * as Flags from "./Flags.ts"
 import * as KekSource from "./KekSource.ts"
@@ -15,8 +14,7 @@ export const command = Command.make(
     directory: Flags.dataDirectory,
     nodeName: Flags.nodeName.pipe(
       Flag.withDescription("Name of the node. If you pass it, the directory must be that node's"),
-      Flag.optional,
-      Flag.map(Option.getOrUndefined)
+      Flags.given
     ),
     database: DatabaseFlags.database,
     ...DatabaseFlags.others,

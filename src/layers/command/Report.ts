@@ -7,7 +7,6 @@ import * as Command from "effect/cli/Command"
 import * as Flag from "effect/cli/Flag"
 import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
-import * as Option from "effect/Option"
 import { DataDirectoryFailure } from "../../domain/state/Errors.ts"
 import { version } from "../../domain/Version.ts"
 import * as NewFile from "../operations/NewFile.ts"
@@ -55,7 +54,7 @@ export const command = Command.make(
   "report",
   {
     ...Client.flags,
-    directory: Flag.optional(Flags.dataDirectory).pipe(
+    directory: Flags.given(Flags.dataDirectory).pipe(
       Flag.withDescription("Data directory of a stopped node; the report lists its files")
     ),
     out: Flags.newFile
@@ -64,10 +63,7 @@ export const command = Command.make(
     const node = yield* Effect.catch(queryNode(options), (failure) =>
       Effect.succeed({ unanswered: Failure.jsonOf(failure) })
     )
-    const files = yield* Option.match(directory, {
-      onNone: () => Effect.succeed({}),
-      onSome: listFiles
-    })
+    const files = directory === undefined ? {} : yield* listFiles(directory)
     const commandInfo = { softwareVersion: version, runtime: FaultReportLive.runtime() }
     const report = { madeAt: new Date().toISOString(), command: commandInfo, ...node, ...files }
     yield* Effect.mapError(

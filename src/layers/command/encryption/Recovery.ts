@@ -9,7 +9,6 @@ import * as Command from "effect/cli/Command"
 import * as Flag from "effect/cli/Flag"
 import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
-import * as Client from "../Client.ts"
 import * as Flags from "../Flags.ts"
 import * as KekSource from "../KekSource.ts"
 import * as Output from "../Output.ts"
@@ -33,12 +32,10 @@ export class FingerprintNeedsFile extends Data.TaggedError("FingerprintNeedsFile
 const verify = Command.make(
   "verify",
   {
-    directory: Client.given(
+    directory: Flags.given(
       Flags.dataDirectory.pipe(Flag.withDescription("Copy of the data directory of a node"))
     ),
-    file: Client.given(
-      Flag.String("file").pipe(Flag.withMetavar("FILE"), Flag.withDescription("Snapshot file"))
-    ),
+    file: Flags.optionalText("file", "FILE", "Snapshot file"),
     fingerprint: Snapshot.fingerprint,
     ...KekSource.flags
   },

@@ -8,7 +8,6 @@ import * as Command from "effect/cli/Command"
 import * as Flag from "effect/cli/Flag"
 import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
-import * as Option from "effect/Option"
 import type { FoundValue } from "../../../domain/api/KvApi.ts"
 import * as TxnDescription from "../../../domain/kv/TxnDescription.ts"
 import * as NewFile from "../../operations/NewFile.ts"
@@ -83,16 +82,14 @@ export const command = Command.make(
       Flag.withDescription("Print the exact bytes of the value, without a trailing newline"),
       Flag.withDefault(false)
     ),
-    out: Flag.String("out").pipe(
-      Flag.withMetavar("FILE"),
-      Flag.withDescription(
-        "Write the value to this new file, readable only by its owner. Pass - for stdout, like --raw"
-      ),
-      Flag.optional
+    out: Flags.optionalText(
+      "out",
+      "FILE",
+      "Write the value to this new file, readable only by its owner. Pass - for stdout, like --raw"
     )
   },
   Effect.fnUntraced(function* (options) {
-    const out = Option.getOrUndefined(options.out)
+    const { out } = options
     const isRaw = options.raw || out === "-"
     const isJson = yield* Output.Json
     if (isRaw && (isJson || (options.raw && out !== undefined))) return yield* new TwoOutputs()

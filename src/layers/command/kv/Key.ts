@@ -20,6 +20,8 @@ export const key = Argument.String("KEY").pipe(
   Argument.withDescription("The key as text, or in base64 with --key-base64")
 )
 
+export const optionalKey = Argument.map(Argument.optional(key), Option.getOrUndefined)
+
 export const isBase64 = Flag.Boolean("key-base64").pipe(
   // `withOptionalValue` stops the flag from consuming the next argument. Without it, the key `true` in
   // `kv get --key-base64 true` would be parsed as the flag's value.
@@ -36,8 +38,5 @@ export const bytesOf = (
   isInBase64: boolean
 ): Effect.Effect<Uint8Array, KeyNotBase64> =>
   isInBase64
-    ? Option.match(decodeBase64(text), {
-        onNone: () => Effect.fail(new KeyNotBase64()),
-        onSome: Effect.succeed
-      })
+    ? Effect.fromOption(decodeBase64(text), () => new KeyNotBase64())
     : Effect.succeed(new TextEncoder().encode(text))

@@ -3,13 +3,11 @@
  *
  * A failure of stdout never stops the restore. Proof: `test/layers/command/KvRestore.test.ts`.
  */
-import * as Argument from "effect/cli/Argument"
 import * as Command from "effect/cli/Command"
 import * as Flag from "effect/cli/Flag"
 import type * as GlobalFlag from "effect/cli/GlobalFlag"
 import * as Effect from "effect/Effect"
 import type * as FileSystem from "effect/FileSystem"
-import * as Option from "effect/Option"
 import * as Result from "effect/Result"
 import type * as Scope from "effect/Scope"
 import type * as Stdio from "effect/Stdio"
@@ -35,7 +33,7 @@ import * as Range from "./Range.ts"
 
 const flags = {
   file: Snapshot.file,
-  key: Argument.optional(Key.key),
+  key: Key.optionalKey,
   ...Range.spanFlags,
   prefix: Flag.withDescription(Range.spanFlags.prefix, "Restore the keys with this prefix"),
   all: Flags.toggle("all", "Allow a range that covers every key"),
@@ -58,10 +56,11 @@ export const command = Command.make(
     ...options
   }): Effect.fn.Return<void, Error, FileSystem.FileSystem | Json | Scope.Scope | Stdio.Stdio> {
     yield* Range.eitherOr(key, options)
-    if (Option.isSome(key) && all) return yield* new Range.KeyAndSpan()
-    const keys: KvRestore.Selection = Option.isSome(key)
-      ? { key: yield* Key.bytesOf(key.value, options.isBase64) }
-      : { ...(yield* Range.boundsOf(options)), all }
+    if (key !== undefined && all) return yield* new Range.KeyAndSpan()
+    const keys: KvRestore.Selection =
+      key !== undefined
+        ? { key: yield* Key.bytesOf(key, options.isBase64) }
+        : { ...(yield* Range.boundsOf(options)), all }
     const kek = yield* KekSource.layerOf(options)
     const input = yield* RedirectedInput.repeatable(file, yield* SnapshotReading.opened(file))
     const { make } = yield* Effect.promise(() => import("../../operations/KvRestore.ts"))
@@ -84,7 +83,7 @@ export const command = Command.make(
       Effect.provide(kek)
     )
     yield* printer.showCounts(counts, options)
-    const problem = problemOf(counts, Option.isSome(key) && !options.dryRun)
+    const problem = problemOf(counts, key !== undefined && !options.dryRun)
     if (problem === undefined) return
     yield* Output.complain(problem)
     return yield* new AnswerIsNo()

@@ -5,10 +5,8 @@
  * `if sealog kv txn …`. Proof: `test/e2e/KvRange.test.ts`.
  */
 import * as Command from "effect/cli/Command"
-import * as Flag from "effect/cli/Flag"
 import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
-import * as Option from "effect/Option"
 import type { OperationResult } from "../../../domain/api/KvApi.ts"
 import * as TextLines from "../../../domain/bytes/TextLines.ts"
 import * as TxnDescription from "../../../domain/kv/TxnDescription.ts"
@@ -19,6 +17,7 @@ import * as SystemReason from "../../operations/SystemReason.ts"
 import * as PathText from "../../runtime/PathText.ts"
 import * as Client from "../Client.ts"
 import { AnswerIsNo } from "../Failure.ts"
+import * as Flags from "../Flags.ts"
 import * as Output from "../Output.ts"
 import * as Progress from "../Progress.ts"
 
@@ -42,8 +41,7 @@ class DescriptionTooLarge extends Data.TaggedError("DescriptionTooLarge")<{
 /** The size limit of the JSON input. It is large enough for any request, even with base64 values. */
 const descriptionBytesMax = 2 * Limits.requestBytesMax
 
-const description = Effect.fnUntraced(function* (file: Option.Option<string>) {
-  const path = Option.getOrUndefined(file)
+const description = Effect.fnUntraced(function* (path: string | undefined) {
   const toFailure = (cause: Error) =>
     new DescriptionReadFailure({ from: PathText.of(path ?? "stdin"), cause })
   const input = yield* Effect.mapError(InputFile.open(path), toFailure)
@@ -77,11 +75,7 @@ export const command = Command.make(
   "txn",
   {
     ...Client.flags,
-    file: Flag.String("file").pipe(
-      Flag.withMetavar("FILE"),
-      Flag.withDescription("JSON that describes the transaction. Default: stdin"),
-      Flag.optional
-    )
+    file: Flags.optionalText("file", "FILE", "JSON that describes the transaction. Default: stdin")
   },
   Effect.fnUntraced(function* ({ file, ...flags }) {
     const { compares, onFailure, onSuccess } = yield* description(file)

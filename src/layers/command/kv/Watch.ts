@@ -4,13 +4,11 @@
  *
  * Proof: `test/e2e/Watch.test.ts`, `test/layers/command/WatchPast.test.ts`.
  */
-import * as Argument from "effect/cli/Argument"
 import * as Command from "effect/cli/Command"
 import * as Flag from "effect/cli/Flag"
 import type * as GlobalFlag from "effect/cli/GlobalFlag"
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
-import * as Option from "effect/Option"
 import * as Schema from "effect/Schema"
 import type * as Scope from "effect/Scope"
 import * as Stream from "effect/Stream"
@@ -67,11 +65,11 @@ const printPast = Effect.fnUntraced(function* (query: Omit<PastChanges.Query, "o
 export const command = Command.make(
   "watch",
   {
-    key: Argument.optional(Key.key),
+    key: Key.optionalKey,
     revision: Flag.Int("revision").pipe(
       Flag.withDescription("First revision to print; default: only new changes"),
       Flag.filter(Schema.is(Revision), () => "Expected a revision of the store, 0 or more"),
-      Flag.optional
+      Flags.given
     ),
     isPast: Flags.toggle("past", "Print the changes that the history holds, and exit"),
     ...Range.spanFlags
@@ -83,7 +81,7 @@ export const command = Command.make(
     ...options
   }): Effect.fn.Return<void, Error, GlobalFlag.Setting.Identifier<"json"> | Scope.Scope> {
     const span = yield* Range.selectionOf(key, options)
-    const from = Option.getOrUndefined(revision) as Revision | undefined
+    const from = revision as Revision | undefined
     if (isPast) {
       return yield* Effect.provideContext(
         printPast({ span, from }),

@@ -14,6 +14,7 @@ import { KvStore } from "../../../services/requests/KvStore.ts"
 import * as WholePrefix from "../../operations/WholePrefix.ts"
 import * as ChildExit from "../ChildExit.ts"
 import * as Client from "../Client.ts"
+import * as Flags from "../Flags.ts"
 import * as Keyboard from "../Keyboard.ts"
 import { CommandProcess } from "../Process.ts"
 import * as ProcessTree from "../ProcessTree.ts"
@@ -78,7 +79,7 @@ export const command = Command.make(
       Flag.withDescription(
         "Let keys replace variables that are already set; with --no-override, those variables stay"
       ),
-      Client.given
+      Flags.given
     ),
     allow: Flag.String("allow").pipe(
       Flag.withMetavar("VARIABLE"),

@@ -151,10 +151,10 @@ const warnOfPlaintext: Effect.Effect<void, never, NodeStatus> = NodeStatus.use((
 const settingsOf = (options: Common): NodeSettingsInput => ({
   ...(options.compactionEntries && { compactionEntries: options.compactionEntries }),
   compactionTailEntries: options.compactionTailEntries,
-  keepHistoryBytes: (options.historyMebibytes ?? 0) * Limits.mebibyte,
+  keepHistoryBytes: options.historyMebibytes * Limits.mebibyte,
   keyAgeMaxMillis: Duration.toMillis(Duration.days(options.keyDays)),
   storeBytesMax: options.storeBytesMax,
-  allowLocalUsers: options.allowLocalUsers ?? false,
+  allowLocalUsers: options.allowLocalUsers,
   ...(options.electionTimeoutMillis && ElectionTimeout.settingsOf(options.electionTimeoutMillis)),
   ...(options.isExpiryOff && { expiryKeysMax: 0 })
 })
