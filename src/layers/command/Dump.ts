@@ -35,10 +35,7 @@ const dumpLog = Command.make(
     until: Flags.logIndex("until").pipe(
       Flag.withDescription("Stop before this index; default: the end of the log")
     ),
-    raw: Flag.Boolean("raw").pipe(
-      Flag.withDescription("Also print the data of each entry, in base64"),
-      Flag.withDefault(false)
-    )
+    raw: Flags.plainToggle("raw", "Also print the data of each entry, in base64")
   },
   Effect.fnUntraced(function* (options) {
     const isJson = yield* Output.Json

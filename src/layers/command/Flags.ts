@@ -65,6 +65,31 @@ export const toggle = (name: string, description: string): Flag.Flag<boolean> =>
     Flag.withDefault(false)
   )
 
+/** Like {@link toggle}, but the parser takes a following `true` or `false` as the flag's value. */
+export const plainToggle = (name: string, description: string): Flag.Flag<boolean> =>
+  Flag.Boolean(name).pipe(Flag.withDescription(description), Flag.withDefault(false))
+
+/** Like {@link plainToggle}, for a flag that falls back to its environment variable. */
+const toggleSetting = (name: string, description: string): Flag.Flag<boolean> =>
+  Flag.Boolean(name).pipe(
+    Flag.withFallbackConfig(Config.Boolean(variableOf(name))),
+    Flag.withDescription(description),
+    Flag.withDefault(false)
+  )
+
+/** Creates a flag for a whole number, which falls back to its environment variable. */
+const numberSetting = (
+  name: string,
+  unit: string,
+  isValid: (count: number) => boolean,
+  expected: string
+) =>
+  Flag.Int(name).pipe(
+    Flag.withFallbackConfig(Config.Int(variableOf(name))),
+    Flag.withMetavar(unit),
+    Flag.filter(isValid, () => expected)
+  )
+
 /** Parses a duration such as `90d` into whole milliseconds. A number without a unit means seconds. */
 export function millisOf(typed: string): Option.Option<number> {
   // `M` stays invalid, because it often means months.
@@ -124,12 +149,9 @@ export const advertise = endpointFlag("advertise", 1).pipe(
   given
 )
 
-export const allowLocalUsers: Flag.Flag<boolean> = Flag.Boolean("allow-local-users").pipe(
-  Flag.withFallbackConfig(Config.Boolean(variableOf("allow-local-users"))),
-  Flag.withDefault(false),
-  Flag.withDescription(
-    "Until the first access file exists, give every account of this machine full access at a loopback address. Default: only the node's account and root"
-  )
+export const allowLocalUsers = toggleSetting(
+  "allow-local-users",
+  "Until the first access file exists, give every account of this machine full access at a loopback address. Default: only the node's account and root"
 )
 
 export const metricsListen = endpointFlag("metrics-listen", 0).pipe(
@@ -139,10 +161,9 @@ export const metricsListen = endpointFlag("metrics-listen", 0).pipe(
   given
 )
 
-export const metricsNeedAccess = Flag.Boolean("metrics-need-access").pipe(
-  Flag.withFallbackConfig(Config.Boolean(variableOf("metrics-need-access"))),
-  Flag.withDefault(false),
-  Flag.withDescription("Require HTTPS and an access file for metrics, even on a loopback address")
+export const metricsNeedAccess = toggleSetting(
+  "metrics-need-access",
+  "Require HTTPS and an access file for metrics, even on a loopback address"
 )
 
 /** The `--listen` flag of `sealog http` and `sealog ui`, which accept only local connections. */
@@ -295,31 +316,26 @@ export const otlpEndpoint = textFlag("otlp-endpoint").pipe(
 /** The variable that sets the log level if `--log-level` is omitted. */
 export const logLevelVariable = variableOf("log-level")
 
-export const ballastBytes = Flag.Int("ballast-bytes").pipe(
-  Flag.withFallbackConfig(Config.Int(variableOf("ballast-bytes"))),
-  Flag.withMetavar("BYTES"),
-  Flag.filter(
-    (bytes) => bytes >= 0,
-    () => "Expected a number of bytes, 0 for none"
-  ),
+export const ballastBytes = numberSetting(
+  "ballast-bytes",
+  "BYTES",
+  (bytes) => bytes >= 0,
+  "Expected a number of bytes, 0 for none"
+).pipe(
   Flag.withDescription(
     "Size of BALLAST, a file that reserves disk space. If the disk fills up, delete the file to free that space. Pass 0 for no file"
   ),
   Flag.withDefault(64 * Limits.mebibyte)
 )
 
-export const beginInPlaintext = Flag.Boolean("begin-in-plaintext").pipe(
-  Flag.withFallbackConfig(Config.Boolean(variableOf("begin-in-plaintext"))),
-  Flag.withDescription(
-    "Keep the store in plaintext even though a KEK is given, until you run `encryption enable`"
-  ),
-  Flag.withDefault(false)
+export const beginInPlaintext = toggleSetting(
+  "begin-in-plaintext",
+  "Keep the store in plaintext even though a KEK is given, until you run `encryption enable`"
 )
 
-export const requireIntactLog: Flag.Flag<boolean> = Flag.Boolean("require-intact-log").pipe(
-  Flag.withFallbackConfig(Config.Boolean(variableOf("require-intact-log"))),
-  Flag.withDescription("With --database, exit if the log is missing, instead of creating it"),
-  Flag.withDefault(false)
+export const requireIntactLog = toggleSetting(
+  "require-intact-log",
+  "With --database, exit if the log is missing, instead of creating it"
 )
 
 export const acceptLoss: Flag.Flag<string | undefined> = textFlag("accept-loss").pipe(
@@ -331,54 +347,44 @@ export const acceptLoss: Flag.Flag<string | undefined> = textFlag("accept-loss")
 )
 
 /** This flag has no environment variable, because it is meant for one start. */
-export const rebuildState = Flag.Boolean("rebuild-state").pipe(
-  Flag.withDescription(
-    "Replace this member's state with another member's, and keep its log; pass it for one start only"
-  ),
-  Flag.withDefault(false)
+export const rebuildState = plainToggle(
+  "rebuild-state",
+  "Replace this member's state with another member's, and keep its log; pass it for one start only"
 )
 
 /** Like `rebuildState`, this flag is meant for one start. */
-export const forgetRollback = Flag.Boolean("forget-rollback").pipe(
-  Flag.withDescription(
-    "Vote again after a faulty leader made this member's log look rolled back; never pass it for a restored volume"
-  ),
-  Flag.withDefault(false)
+export const forgetRollback = plainToggle(
+  "forget-rollback",
+  "Vote again after a faulty leader made this member's log look rolled back; never pass it for a restored volume"
 )
 
-const count = <Default>(name: string, min: number, withDefault: Default) =>
-  Flag.Int(name).pipe(
-    Flag.withFallbackConfig(Config.Int(variableOf(name))),
-    Flag.withMetavar("ENTRIES"),
-    Flag.filter(
-      (entries) => entries >= min,
-      () => `Expected a number of entries, at least ${min}`
-    ),
-    Flag.withDefault(withDefault)
+const count = (name: string, min: number) =>
+  numberSetting(
+    name,
+    "ENTRIES",
+    (entries) => entries >= min,
+    `Expected a number of entries, at least ${min}`
   )
 
 /** Has no default value, because the default limit of a log in a database grows with the data. */
-export const compactionEntries = count("compaction-entries", 1, undefined).pipe(
+export const compactionEntries = count("compaction-entries", 1).pipe(
+  Flag.withDefault(undefined),
   Flag.withDescription("Compact the log when it has more entries than this")
 )
 
-export const compactionTailEntries = count(
-  "compaction-tail-entries",
-  0,
-  NodeConfigLive.defaults.compactionTailEntries
-).pipe(
+export const compactionTailEntries = count("compaction-tail-entries", 0).pipe(
+  Flag.withDefault(NodeConfigLive.defaults.compactionTailEntries),
   Flag.withDescription(
     "Entries to keep after compaction, so that lagging members do not need a snapshot"
   )
 )
 
-export const storeBytesMax: Flag.Flag<number> = Flag.Int("store-bytes-max").pipe(
-  Flag.withFallbackConfig(Config.Int(variableOf("store-bytes-max"))),
-  Flag.withMetavar("BYTES"),
-  Flag.filter(
-    (bytes) => bytes >= 0,
-    () => "Expected a number of bytes, or 0 for no quota"
-  ),
+export const storeBytesMax = numberSetting(
+  "store-bytes-max",
+  "BYTES",
+  (bytes) => bytes >= 0,
+  "Expected a number of bytes, or 0 for no quota"
+).pipe(
   Flag.withDefault(0),
   Flag.withDescription("Refuse puts once the data have this size; 0 for no quota")
 )
@@ -388,24 +394,22 @@ const [historyMebibytesMin, historyMebibytesMax] = [
   Limits.historyBytesMax / Limits.mebibyte
 ]
 
-export const historyMebibytes: Flag.Flag<number> = Flag.Int("keep-history").pipe(
-  Flag.withFallbackConfig(Config.Int(variableOf("keep-history"))),
-  Flag.withMetavar("MEBIBYTES"),
-  Flag.filter(
-    (count) => count === 0 || (count >= historyMebibytesMin && count <= historyMebibytesMax),
-    () => `Expected ${historyMebibytesMin} to ${historyMebibytesMax} mebibytes, or 0 for off`
-  ),
+export const historyMebibytes = numberSetting(
+  "keep-history",
+  "MEBIBYTES",
+  (count) => count === 0 || (count >= historyMebibytesMin && count <= historyMebibytesMax),
+  `Expected ${historyMebibytesMin} to ${historyMebibytesMax} mebibytes, or 0 for off`
+).pipe(
   Flag.withDefault(0),
   Flag.withDescription("Keep a history of at least this size, even without watchers; 0 for off")
 )
 
-export const keyDays: Flag.Flag<number> = Flag.Int("rotate-keys-after").pipe(
-  Flag.withFallbackConfig(Config.Int(variableOf("rotate-keys-after"))),
-  Flag.withMetavar("DAYS"),
-  Flag.filter(
-    (days) => days >= 0,
-    () => "Expected a number of days, or 0 for never"
-  ),
+export const keyDays = numberSetting(
+  "rotate-keys-after",
+  "DAYS",
+  (days) => days >= 0,
+  "Expected a number of days, or 0 for never"
+).pipe(
   Flag.withDefault(0),
   Flag.withDescription("Rotate a data key when it reaches this age; 0 for never")
 )
@@ -419,11 +423,7 @@ export const dataDirectory = textFlag("data-dir").pipe(
   Flag.withDescription("Data directory of the node")
 )
 
-export const stale = Flag.Boolean("stale").pipe(
-  Flag.withOptionalValue("true"),
-  Flag.withDescription("Read from this node's local state, which may be out of date"),
-  Flag.withDefault(false)
-)
+export const stale = toggle("stale", "Read from this node's local state, which may be out of date")
 
 const isNodeName = Schema.is(NodeName)
 

@@ -54,10 +54,7 @@ const keep = Command.make(
   "keep",
   {
     leaseId,
-    isOnce: Flag.Boolean("once").pipe(
-      Flag.withDescription("Renew the lease once and exit"),
-      Flag.withDefault(false)
-    ),
+    isOnce: Flags.plainToggle("once", "Renew the lease once and exit"),
     ...Client.flags
   },
   Effect.fnUntraced(function* ({ isOnce, leaseId, ...options }) {

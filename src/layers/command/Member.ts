@@ -92,9 +92,9 @@ const add = Command.make(
   {
     newcomer,
     ...Client.flags,
-    learner: Flag.Boolean("learner").pipe(
-      Flag.withDescription("Add the node as a learner, which receives the log but does not vote"),
-      Flag.withDefault(false)
+    learner: Flags.plainToggle(
+      "learner",
+      "Add the node as a learner, which receives the log but does not vote"
     )
   },
   Effect.fnUntraced(function* ({ learner, newcomer: { address, nodeName }, ...flags }) {
@@ -200,11 +200,9 @@ const remove = Command.make(
   {
     name,
     ...Client.flags,
-    isCompromised: Flag.Boolean("compromised").pipe(
-      Flag.withDescription(
-        "Also replace the encryption keys that the member knew; use this if the member's data directory and the KEK have leaked"
-      ),
-      Flag.withDefault(false)
+    isCompromised: Flags.plainToggle(
+      "compromised",
+      "Also replace the encryption keys that the member knew; use this if the member's data directory and the KEK have leaked"
     )
   },
   Effect.fnUntraced(function* ({ isCompromised, name: nodeName, ...flags }) {

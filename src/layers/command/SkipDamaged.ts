@@ -3,15 +3,15 @@
  *
  * Proof: `test/layers/operations/SkipDamaged.test.ts`.
  */
-import * as Flag from "effect/cli/Flag"
 import * as Effect from "effect/Effect"
 import type { LeaseId } from "../../domain/Ids.ts"
 import type { LostKeys } from "../../domain/kv/LostKeys.ts"
+import * as Flags from "./Flags.ts"
 import * as Output from "./Output.ts"
 
-export const flag: Flag.Flag<boolean> = Flag.Boolean("skip-damaged").pipe(
-  Flag.withDescription("Leave out damaged keys instead of failing, and list them on stderr"),
-  Flag.withDefault(false)
+export const flag = Flags.plainToggle(
+  "skip-damaged",
+  "Leave out damaged keys instead of failing, and list them on stderr"
 )
 
 interface Losses {

@@ -7,12 +7,12 @@
  * Proof: `test/layers/command/encryption/StepResults.test.ts`, `test/e2e/Rewrite.test.ts`.
  */
 import * as Command from "effect/cli/Command"
-import * as Flag from "effect/cli/Flag"
 import * as Effect from "effect/Effect"
 import type { RewriteStatus } from "../../../domain/api/AdminApi.ts"
 import * as Idempotent from "../../client/Idempotent.ts"
 import * as RewriteWait from "../../procedures/RewriteWait.ts"
 import * as Client from "../Client.ts"
+import * as Flags from "../Flags.ts"
 import * as Output from "../Output.ts"
 import * as Progress from "../Progress.ts"
 import * as Warnings from "../Warnings.ts"
@@ -40,10 +40,7 @@ export const command = Command.make(
   "rewrite",
   {
     ...Client.flags,
-    detach: Flag.Boolean("detach").pipe(
-      Flag.withDescription("Start the rewrite and return without waiting for it"),
-      Flag.withDefault(false)
-    )
+    detach: Flags.plainToggle("detach", "Start the rewrite and return without waiting for it")
   },
   Effect.fnUntraced(function* (flags) {
     const client = yield* Client.connect(flags)

@@ -32,6 +32,7 @@ import * as ChangeKek from "../../operations/ChangeKek.ts"
 import { databaseCopies } from "../../procedures/EncryptionAudit.ts"
 import type * as RollingScrub from "../../procedures/RollingScrub.ts"
 import * as CommandClient from "../Client.ts"
+import * as Flags from "../Flags.ts"
 import * as KekSource from "../KekSource.ts"
 import * as Listing from "../Listing.ts"
 import * as Output from "../Output.ts"
@@ -101,10 +102,7 @@ const list = Command.make(
   )
 )
 
-const recovery = Flag.Boolean("recovery").pipe(
-  Flag.withDescription("Generate a recovery key and show it once"),
-  Flag.withDefault(false)
-)
+const recovery = Flags.plainToggle("recovery", "Generate a recovery key and show it once")
 
 /** Generates a recovery key. It is shown to the operator and stored nowhere. */
 const generateRecoveryKey = Effect.sync(() => {

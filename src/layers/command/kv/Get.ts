@@ -5,7 +5,6 @@
  * Proof: `test/e2e/KvBytes.test.ts`.
  */
 import * as Command from "effect/cli/Command"
-import * as Flag from "effect/cli/Flag"
 import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
 import type { FoundValue } from "../../../domain/api/KvApi.ts"
@@ -77,11 +76,7 @@ export const command = Command.make(
     isBase64: Key.isBase64,
     ...Client.flags,
     stale: Flags.stale,
-    raw: Flag.Boolean("raw").pipe(
-      Flag.withOptionalValue("true"),
-      Flag.withDescription("Print the exact bytes of the value, without a trailing newline"),
-      Flag.withDefault(false)
-    ),
+    raw: Flags.toggle("raw", "Print the exact bytes of the value, without a trailing newline"),
     out: Flags.optionalText(
       "out",
       "FILE",
