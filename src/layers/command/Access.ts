@@ -165,14 +165,9 @@ const listingOf = (clients: SuccessOf<"AccessList">) => {
   }
 }
 
-const list = Command.make(
-  "list",
-  Client.flags,
-  Effect.fnUntraced(function* (options) {
-    const client = yield* Client.connect(options)
-    yield* Listing.answer(client, Effect.map(client.accesses, listingOf))
-  }, Effect.scoped)
-).pipe(Command.withDescription("List the clients that have access"))
+const list = Client.command("list", "List the clients that have access", (client) =>
+  Listing.answer(client, Effect.map(client.accesses, listingOf))
+)
 
 const openAgain = "a node's own account and root need no access file at its loopback address"
 const staysClosed =
@@ -208,21 +203,16 @@ const remove = Command.make(
   Command.withDescription("Revoke a client's access immediately, including on open connections")
 )
 
-const open = Command.make(
+const open = Client.command(
   "open",
-  Client.flags,
-  Effect.fnUntraced(function* (options) {
-    const client = yield* Client.connect(options)
+  "Serve a node's own account and root without an access file again. First remove all clients, then run this command with --endpoint set to a node's SOCKET file",
+  Effect.fnUntraced(function* (client) {
     const { wasAlready } = yield* Progress.untilAnswered(client.openAccess)
     yield* Output.answer({
       json: { wasAlready },
       text: `${wasAlready ? "nothing to do" : "access control is off"}: ${openAgain}`
     })
-  }, Effect.scoped)
-).pipe(
-  Command.withDescription(
-    "Serve a node's own account and root without an access file again. First remove all clients, then run this command with --endpoint set to a node's SOCKET file"
-  )
+  })
 )
 
 export const command = Command.make("access").pipe(

@@ -1,5 +1,4 @@
 /** `sealog compact` returns disk space (SPEC §18). Proof: `test/e2e/Compact.test.ts`. */
-import * as Command from "effect/cli/Command"
 import * as Effect from "effect/Effect"
 import * as Limits from "../../domain/Limits.ts"
 import * as Compact from "../operations/Compact.ts"
@@ -25,14 +24,13 @@ function textOf({ members }: Compact.Result): string {
   return lines.join("\n")
 }
 
-export const command = Command.make(
+export const command = Client.command(
   "compact",
-  Client.flags,
-  Effect.fnUntraced(function* (flags) {
-    const client = yield* Client.connect(flags)
+  "Replace the files of every member, to return unused disk space",
+  Effect.fnUntraced(function* (client) {
     const result = yield* Progress.follow(Compact.make(client), (event) =>
       Scrub.showRenewal(client, event)
     )
     yield* Output.answer({ json: result, text: textOf(result) })
-  }, Effect.scoped)
-).pipe(Command.withDescription("Replace the files of every member, to return unused disk space"))
+  })
+)

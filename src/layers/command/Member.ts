@@ -78,14 +78,11 @@ const listingOf = Effect.fnUntraced(function* (client: RpcClientSocket.Client) {
   return { json: { members }, text: textOf(members) }
 })
 
-const list = Command.make(
+const list = Client.command(
   "list",
-  Client.flags,
-  Effect.fnUntraced(function* (flags) {
-    const client = yield* Client.connect(flags)
-    yield* Listing.answer(client, listingOf(client))
-  }, Effect.scoped)
-).pipe(Command.withDescription("List the members, as reported by the connected node"))
+  "List the members, as reported by the connected node",
+  (client) => Listing.answer(client, listingOf(client))
+)
 
 const add = Command.make(
   "add",
@@ -115,21 +112,16 @@ const add = Command.make(
   )
 )
 
-const invite = Command.make(
+const invite = Client.command(
   "invite",
-  Client.flags,
-  Effect.fnUntraced(function* (flags) {
-    const client = yield* Client.connect(flags)
+  "Invite one node from another machine. Prints a --join flag; start the new node with that flag within an hour",
+  Effect.fnUntraced(function* (client) {
     const { join, validMillis } = yield* client.inviteMember
     yield* Output.answer({
       json: { join, validMillis },
       text: ShellCommand.flag("--join", join)
     })
-  }, Effect.scoped)
-).pipe(
-  Command.withDescription(
-    "Invite one node from another machine. Prints a --join flag; start the new node with that flag within an hour"
-  )
+  })
 )
 
 const accept = Command.make(

@@ -4,7 +4,6 @@
  *
  * Proof: `test/e2e/Compromised.test.ts`.
  */
-import * as Command from "effect/cli/Command"
 import * as Effect from "effect/Effect"
 import * as RenewKey from "../operations/RenewKey.ts"
 import * as Client from "./Client.ts"
@@ -18,13 +17,12 @@ export const textOf = ({ clients, fingerprint }: RenewKey.Result): string =>
       : `set "fingerprint" to this value in the access files of ${clients.join(", ")}`
   }`
 
-export const command = Command.make(
+export const command = Client.command(
   "renew-key",
-  Client.flags,
-  Effect.fnUntraced(function* (flags) {
-    const client = yield* Client.connect(flags)
+  "Replace the key that identifies the cluster to its clients",
+  Effect.fnUntraced(function* (client) {
     yield* Warnings.ofFingerprint(client)
     const renewal = yield* RenewKey.run(client)
     yield* Output.answer({ json: renewal, text: textOf(renewal) })
-  }, Effect.scoped)
-).pipe(Command.withDescription("Replace the key that identifies the cluster to its clients"))
+  })
+)

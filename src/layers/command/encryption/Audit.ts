@@ -4,7 +4,6 @@
  * The exit code is 0 only if every member has answered and no member has any plaintext. Proof:
  * `test/e2e/Audit.test.ts`, `test/layers/command/encryption/AuditTable.test.ts`.
  */
-import * as Command from "effect/cli/Command"
 import * as Effect from "effect/Effect"
 import type { AuditedMember, ClusterAudit } from "../../../domain/api/AuditApi.ts"
 import * as MemberAudit from "../../../domain/audit/MemberAudit.ts"
@@ -53,19 +52,14 @@ export const answerOf = (audit: ClusterAudit) => {
   }
 }
 
-export const command = Command.make(
+export const command = Client.command(
   "audit",
-  Client.flags,
-  Effect.fnUntraced(function* (flags) {
-    const client = yield* Client.connect(flags)
+  "Count the plaintext in the files of every member, and explain each finding",
+  Effect.fnUntraced(function* (client) {
     const audit = yield* Effect.scoped(
       Effect.andThen(showProgress(client), EncryptionAudit.run(client))
     )
     yield* Output.answer(answerOf(audit))
     if (!EncryptionAudit.isClean(audit)) return yield* new AnswerIsNo()
-  }, Effect.scoped)
-).pipe(
-  Command.withDescription(
-    "Count the plaintext in the files of every member, and explain each finding"
-  )
+  })
 )

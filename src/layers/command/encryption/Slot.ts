@@ -85,21 +85,16 @@ const waitsText = (names: ReadonlyArray<string>): string =>
     ? ""
     : `\n${names.join(", ")} ${names.length === 1 ? "has" : "have"} not applied the change yet; do not change the KEK on ${names.length === 1 ? "that node" : "those nodes"} while \`encryption slot list\` shows a warning`
 
-const list = Command.make(
+const list = CommandClient.command(
   "list",
-  CommandClient.flags,
-  Effect.fnUntraced(function* (flags) {
-    const client = yield* CommandClient.connect(flags)
+  "Show the KEKs that can decrypt the cluster's data, and the KEK that each node loaded most recently",
+  Effect.fnUntraced(function* (client) {
     const listing = Effect.map(client.encryptionSurvey, (nodes) => ({
       json: SlotTables.jsonOf(nodes),
       text: SlotTables.textOf(nodes)
     }))
     yield* Listing.answer(client, listing)
-  }, Effect.scoped)
-).pipe(
-  Command.withDescription(
-    "Show the KEKs that can decrypt the cluster's data, and the KEK that each node loaded most recently"
-  )
+  })
 )
 
 const recovery = Flags.plainToggle("recovery", "Generate a recovery key and show it once")
