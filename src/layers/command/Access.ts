@@ -7,7 +7,6 @@ import * as Cause from "effect/Cause"
 import * as Argument from "effect/cli/Argument"
 import * as Command from "effect/cli/Command"
 import * as Flag from "effect/cli/Flag"
-import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
 import * as FileSystem from "effect/FileSystem"
 import * as Option from "effect/Option"
@@ -23,24 +22,16 @@ import * as Limits from "../../domain/Limits.ts"
 import * as ShellCommand from "../../domain/ShellCommand.ts"
 import * as GrantAccess from "../operations/GrantAccess.ts"
 import * as NewFile from "../operations/NewFile.ts"
-import * as SystemReason from "../operations/SystemReason.ts"
 import * as AccessPem from "./AccessPem.ts"
 import * as Client from "./Client.ts"
-import { AnswerIsNo } from "./Failure.ts"
+import { AnswerIsNo, ofNewFile } from "./Failure.ts"
 import * as Flags from "./Flags.ts"
 import * as Listing from "./Listing.ts"
 import * as Output from "./Output.ts"
 import * as Progress from "./Progress.ts"
 import * as RenewKey from "./RenewKey.ts"
 
-class AccessFileFailure extends Data.TaggedError("AccessFileFailure")<{
-  readonly path: string
-  readonly cause: Error
-}> {
-  override get message() {
-    return `cannot create the access file ${this.path}: ${SystemReason.of(this.cause)}`
-  }
-}
+class AccessFileFailure extends ofNewFile("AccessFileFailure", "access") {}
 
 const name = Argument.String("NAME").pipe(
   Argument.withDescription("Name of the client"),

@@ -6,7 +6,6 @@
  */
 import * as Argument from "effect/cli/Argument"
 import * as Command from "effect/cli/Command"
-import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
 import * as AccessFile from "../../domain/access/AccessFile.ts"
 import { EndpointUnreachable } from "../../domain/api/Errors.ts"
@@ -14,21 +13,14 @@ import * as Endpoint from "../../domain/Endpoint.ts"
 import * as NodeKey from "../../domain/peer/NodeKey.ts"
 import * as Endpoints from "../client/Endpoints.ts"
 import * as NewFile from "../operations/NewFile.ts"
-import * as SystemReason from "../operations/SystemReason.ts"
 import * as NodeTls from "../socket/NodeTls.ts"
 import * as ClientTls from "../wire/ClientTls.ts"
 import * as Client from "./Client.ts"
+import { ofNewFile } from "./Failure.ts"
 import * as Flags from "./Flags.ts"
 import * as Output from "./Output.ts"
 
-export class PemFileFailure extends Data.TaggedError("PemFileFailure")<{
-  readonly path: string
-  readonly cause: Error
-}> {
-  override get message() {
-    return `cannot create the PEM file ${this.path}: ${SystemReason.of(this.cause)}`
-  }
-}
+export class PemFileFailure extends ofNewFile("PemFileFailure", "PEM") {}
 
 /**
  * Fetches the cluster's certificate from the first node that answers. An impostor cannot supply a

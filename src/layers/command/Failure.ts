@@ -33,6 +33,7 @@ import * as Halt from "../../domain/engine/Halt.ts"
 import { StateNotRebuilt } from "../../domain/integrity/Rebuild.ts"
 import * as MemoryShortage from "../../domain/MemoryShortage.ts"
 import { NodeHalted } from "../node/NodeHalted.ts"
+import * as SystemReason from "../operations/SystemReason.ts"
 import * as ListenWait from "../socket/ListenWait.ts"
 import * as Arguments from "./Arguments.ts"
 import * as Output from "./Output.ts"
@@ -85,6 +86,17 @@ export class ChildEnded extends Data.TaggedError("ChildEnded")<{ readonly code: 
 export class AnswerTellsFailure extends Data.TaggedError("AnswerTellsFailure")<{
   readonly cause: Error
 }> {}
+
+/** Returns the base class of the error for a file that a command cannot create. */
+export const ofNewFile = <Tag extends string>(tag: Tag, kind: string): NewFileError<Tag> =>
+  class extends Data.TaggedError(tag)<NewFile> {
+    override get message() {
+      return `cannot create the ${kind} file ${this.path}: ${SystemReason.of(this.cause)}`
+    }
+  }
+
+type NewFile = { readonly path: string; readonly cause: Error }
+type NewFileError<Tag> = new (fields: NewFile) => Cause.YieldableError & { readonly _tag: Tag }
 
 /** A node did not start, because its key service stayed away. */
 class KeyServiceAway extends Data.TaggedError("KeyServiceAway")<{

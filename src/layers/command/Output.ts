@@ -49,15 +49,18 @@ export const listen = (stream: Output): void => {
 const isClosed = (error: Error) => ErrorCode.of(error) === "EPIPE"
 
 /** Writes to the stream. Returns false if the reader has closed the pipe. */
-const write = (stream: Output, content: string | Uint8Array) =>
-  Effect.callback<boolean, OutputFailure>((resume) => {
+const write = (
+  stream: Output,
+  content: string | Uint8Array
+): Effect.Effect<boolean, OutputFailure> =>
+  Effect.catch(Effect.as(send(stream, content), true), (cause) =>
+    isClosed(cause) ? Effect.succeed(false) : Effect.fail(new OutputFailure({ cause }))
+  )
+
+const send = (stream: Output, content: string | Uint8Array) =>
+  Effect.callback<void, Error>((resume) => {
     listen(stream)
-    stream.write(content, (error) => {
-      if (!error) return resume(Effect.succeed(true))
-      resume(
-        isClosed(error) ? Effect.succeed(false) : Effect.fail(new OutputFailure({ cause: error }))
-      )
-    })
+    stream.write(content, (error) => resume(error ? Effect.fail(error) : Effect.void))
   })
 
 /** Writes text to stdout. Returns false if the reader has closed the pipe, so that a command can stop. */
@@ -86,18 +89,7 @@ export const bytes = (content: Uint8Array): Effect.Effect<void, OutputFailure> =
 
 /** Writes one chunk of an export or snapshot to stdout. Unlike `bytes`, fails if the pipe was closed. */
 export const part = (content: string | Uint8Array): Effect.Effect<void, Error> =>
-  Effect.flatMap(CommandProcess, ({ stdout }) =>
-    Effect.callback<void, Error>((resume) => {
-      const fail = (cause: Error) => resume(Effect.fail(cause))
-      stdout.once("error", fail)
-      stdout.write(content, (error) => {
-        // Keep the listener after a failure, because the `error` event may still fire.
-        if (error) return fail(error)
-        stdout.off("error", fail)
-        resume(Effect.void)
-      })
-    })
-  )
+  Effect.flatMap(CommandProcess, ({ stdout }) => send(stdout, content))
 
 /** Writes one log line to stderr without waiting. Calls `onLoss` if the write fails. */
 export type WriteLine = (text: string, onLoss?: () => void) => void

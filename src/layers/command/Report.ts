@@ -5,26 +5,17 @@
 
 import * as Command from "effect/cli/Command"
 import * as Flag from "effect/cli/Flag"
-import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
 import { DataDirectoryFailure } from "../../domain/state/Errors.ts"
 import { version } from "../../domain/Version.ts"
 import * as NewFile from "../operations/NewFile.ts"
-import * as SystemReason from "../operations/SystemReason.ts"
 import * as FaultReportLive from "../telemetry/FaultReportLive.ts"
 import * as Client from "./Client.ts"
 import * as Failure from "./Failure.ts"
 import * as Flags from "./Flags.ts"
 import * as Output from "./Output.ts"
 
-export class ReportNotWritten extends Data.TaggedError("ReportNotWritten")<{
-  readonly path: string
-  readonly cause: Error
-}> {
-  override get message() {
-    return `cannot create the report file ${this.path}: ${SystemReason.of(this.cause)}`
-  }
-}
+export class ReportNotWritten extends Failure.ofNewFile("ReportNotWritten", "report") {}
 
 /**
  * Collects the node's diagnostics. If a request to the node fails, the error goes into the report and the

@@ -6,23 +6,15 @@
  */
 import { randomBytes } from "node:crypto"
 import * as Command from "effect/cli/Command"
-import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
 import * as JoinSecret from "../../domain/peer/JoinSecret.ts"
 import * as NodeKey from "../../domain/peer/NodeKey.ts"
 import * as NewFile from "../operations/NewFile.ts"
-import * as SystemReason from "../operations/SystemReason.ts"
+import { ofNewFile } from "./Failure.ts"
 import * as Flags from "./Flags.ts"
 import * as Output from "./Output.ts"
 
-class SecretFileFailure extends Data.TaggedError("SecretFileFailure")<{
-  readonly path: string
-  readonly cause: Error
-}> {
-  override get message() {
-    return `cannot create the secret file ${this.path}: ${SystemReason.of(this.cause)}`
-  }
-}
+class SecretFileFailure extends ofNewFile("SecretFileFailure", "secret") {}
 
 const generate = Command.make(
   "generate",

@@ -45,13 +45,8 @@ const description = Effect.fnUntraced(function* (path: string | undefined) {
   const toFailure = (cause: Error) =>
     new DescriptionReadFailure({ from: PathText.of(path ?? "stdin"), cause })
   const input = yield* Effect.mapError(InputFile.open(path), toFailure)
-  const read = InputFile.readAll(input, {
-    bytesMax: descriptionBytesMax,
-    tooLarge: () => new DescriptionTooLarge({ bytesMax: descriptionBytesMax })
-  })
-  const bytes = yield* Effect.mapError(read, (error) =>
-    error._tag === "DescriptionTooLarge" ? error : toFailure(error)
-  )
+  const bytes = yield* Effect.mapError(InputFile.readAll(input, descriptionBytesMax), toFailure)
+  if (bytes === undefined) return yield* new DescriptionTooLarge({ bytesMax: descriptionBytesMax })
   const text = yield* Effect.fromResult(TextLines.decode(bytes))
   return yield* Effect.fromResult(TxnDescription.parse(text))
 })
