@@ -77,7 +77,7 @@ export const make: (tls: Tls) => Effect.Effect<DatabaseTls, DatabaseRefused, Sco
 const notRenewed = (problem: string): string =>
   `cannot renew ${subject}: ${problem}; the previous files stay in use`
 
-const cures = { ...SecretFile.cures, unreadable: "it cannot be read", tooLarge: "it is too large" }
+const cures = { ...SecretFile.cures, tooLarge: "it is too large" }
 
 /** Returns the effect that reads a file. A pipe can be read only once, so its content is kept. */
 const readerOf = Effect.fnUntraced(function* (
@@ -96,10 +96,10 @@ const readerOf = Effect.fnUntraced(function* (
     return Effect.mapError(Effect.fromResult(utf8Of(piped)), ({ reason }) => cures[reason])
   // This can touch the mount synchronously, so it must not run at a renewal.
   const name = PathText.of(path)
-  return Effect.mapBoth(SecretFile.read(path, bytesMax, utf8Of, { isPublic: true }), {
-    onSuccess: ({ value }) => value,
-    onFailure: ({ reason }) => `${name}: ${cures[reason]}`
-  })
+  return Effect.mapError(
+    SecretFile.read(path, bytesMax, utf8Of, { isPublic: true }),
+    ({ reason }) => `${name}: ${cures[reason]}`
+  )
 })
 
 /** OpenSSL reads no UTF-16. It skips the text around a PEM block, which can be in any encoding. */

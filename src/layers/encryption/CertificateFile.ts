@@ -29,7 +29,6 @@ export interface Paths {
 
 const problems = {
   ...SecretFile.cures,
-  unreadable: "it cannot be read",
   notText: "it is not PEM text in UTF-8. It may be DER, or UTF-16 without a byte-order mark",
   noCertificate: "it contains no PEM certificate (expected a -----BEGIN CERTIFICATE----- block)",
   noKey: "it contains no PEM private key, or the key is protected by a password",
@@ -96,10 +95,10 @@ const read = Effect.fnUntraced(function* (paths: Paths) {
     (path: string) =>
     ({ reason }: { readonly reason: keyof typeof problems }) =>
       new CertificateUnusable({ path: PathText.of(path), reason })
-  const { value } = yield* SecretFile.read(paths.certificate, bytesMax, fromText(chainOf), {
+  const value = yield* SecretFile.read(paths.certificate, bytesMax, fromText(chainOf), {
     isPublic: true
   }).pipe(Effect.mapError(unusable(paths.certificate)))
-  const { value: key } = yield* SecretFile.read(paths.key, bytesMax, fromText(keyOf)).pipe(
+  const key = yield* SecretFile.read(paths.key, bytesMax, fromText(keyOf)).pipe(
     Effect.mapError(unusable(paths.key))
   )
   const { first, ...chain } = value

@@ -62,8 +62,8 @@ function hasKek(path: string, kek: KeyEncryptionKey): Effect.Effect<boolean> {
     Result.map(KekContent.decode(content), (bytes) =>
       new KeyEncryptionKey(bytes).material.equals(kek.material)
     )
-  return Effect.match(SecretFile.read(path, KekContent.bytesMax, compare, { isPublic: true }), {
-    onSuccess: ({ value }) => value,
-    onFailure: () => false
-  })
+  return Effect.orElseSucceed(
+    SecretFile.read(path, KekContent.bytesMax, compare, { isPublic: true }),
+    () => false
+  )
 }

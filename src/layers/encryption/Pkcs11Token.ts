@@ -81,17 +81,16 @@ const readPin = (path: string | undefined): Effect.Effect<string, Unusable> =>
   path === undefined
     ? Effect.succeed("")
     : SecretFile.read<string, never>(path, pinBytesMax, decodePin).pipe(
-        Effect.mapBoth({
-          onFailure: ({ detail, reason }): Unusable => ({
+        Effect.mapError(
+          ({ detail, reason }): Unusable => ({
             reason,
             detail: `cannot use the PIN in ${nameOfPinFile(path)}${detail ? ` (${detail})` : ""}`,
             advice:
               reason === "tooOpen"
                 ? `${SecretFile.cures.tooOpen}. If they might have read the PIN, change the PIN`
                 : "`pin-source` must name a file that holds the PIN, and that this user can read"
-          }),
-          onSuccess: ({ value }) => value
-        })
+          })
+        )
       )
 
 /** Decodes the PIN file's text. Rejects an empty PIN, because failed logins can lock the token. */

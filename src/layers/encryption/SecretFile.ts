@@ -26,9 +26,10 @@ export const octal = (mode: number): string => `0${(mode & 0o777).toString(8).pa
 export const problemOfMode = (mode: number): Unusable<never> | undefined =>
   (mode & tooOpenMask) === 0 ? undefined : { reason: "tooOpen", detail: `mode ${octal(mode)}` }
 
-/** The messages for a file that is missing or whose permissions are too open. */
+/** The messages for a file that is missing or unreadable, or whose permissions are too open. */
 export const cures = {
   missing: "there is no such file",
+  unreadable: "it cannot be read",
   tooOpen: "other users can read or change it; set its mode to 0600"
 } as const
 
@@ -40,11 +41,6 @@ interface Options {
   readonly isPublic?: boolean
 }
 
-interface Content<A> {
-  readonly value: A
-  readonly mode: number
-}
-
 /**
  * Reads the file and decodes it. `decode` receives at most `bytesMax + 1` bytes, so that it can detect a file
  * that is too long. `decode` must not keep a reference to the buffer.
@@ -52,9 +48,9 @@ interface Content<A> {
 export const read = <A, Reason>(
   path: string,
   bytesMax: number,
-  decode: (content: Buffer) => Result.Result<A, Unusable<Reason>>,
+  decode: (content: Buffer, mode: number) => Result.Result<A, Unusable<Reason>>,
   options: Options = {}
-): Effect.Effect<Content<A>, Unusable<Reason>> =>
+): Effect.Effect<A, Unusable<Reason>> =>
   Effect.flatMap(
     Effect.promise(() => contentOf(path, bytesMax, decode, options)),
     Effect.fromResult
@@ -68,9 +64,9 @@ export const isReading = (): boolean => readCount > 0
 async function contentOf<A, Reason>(
   path: string,
   bytesMax: number,
-  decode: (content: Buffer) => Result.Result<A, Unusable<Reason>>,
+  decode: (content: Buffer, mode: number) => Result.Result<A, Unusable<Reason>>,
   { isPublic = false }: Options
-): Promise<Result.Result<Content<A>, Unusable<Reason>>> {
+): Promise<Result.Result<A, Unusable<Reason>>> {
   readCount += 1
   try {
     // Without O_NONBLOCK, opening a named pipe would block until a writer opens it.
@@ -83,7 +79,7 @@ async function contentOf<A, Reason>(
       const problem = isPublic ? undefined : problemOfMode(mode)
       if (problem !== undefined) return Result.fail(problem)
       const { bytesRead } = await file.read(content, 0, content.length, 0)
-      return Result.map(decode(content.subarray(0, bytesRead)), (value) => ({ value, mode }))
+      return decode(content.subarray(0, bytesRead), mode)
     } finally {
       content.fill(0)
       await file.close()

@@ -64,6 +64,8 @@ export function parse(text: string): Result.Result<ReadonlyArray<Token>, string>
   return tokens.length === 0 ? Result.fail("it contains no tokens") : Result.succeed(tokens)
 }
 
+const cures = { ...SecretFile.cures, tooLarge: "it is too large" }
+
 export const read = (path: string): Effect.Effect<ReadonlyArray<Token>, TokensUnusable> => {
   const unusable = (detail: string) => new TokensUnusable({ path: PathText.of(path), detail })
   return SecretFile.read(path, fileBytesMax, (content) =>
@@ -75,17 +77,9 @@ export const read = (path: string): Effect.Effect<ReadonlyArray<Token>, TokensUn
           Result.mapError((detail) => ({ reason: "wrong" as const, detail }))
         )
   ).pipe(
-    Effect.mapBoth({
-      onFailure: ({ detail, reason }) =>
-        unusable(
-          reason === "wrong"
-            ? (detail ?? "")
-            : { ...SecretFile.cures, unreadable: "it cannot be read", tooLarge: "it is too large" }[
-                reason
-              ]
-        ),
-      onSuccess: ({ value }) => value
-    })
+    Effect.mapError(({ detail, reason }) =>
+      unusable(reason === "wrong" ? (detail ?? "") : cures[reason])
+    )
   )
 }
 
