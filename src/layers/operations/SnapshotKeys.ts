@@ -42,13 +42,8 @@ export interface Row {
   readonly isSealed: boolean
 }
 
-export interface Origin {
-  readonly head: Head
-  readonly isAuthenticated: boolean
-}
-
 export interface Page {
-  readonly origin: Origin
+  readonly origin: SnapshotReading.Origin
   /** At least one row, in the order of the keys. */
   readonly rows: ReadonlyArray<Row>
   /** The part of the span that this page covers. The parts leave no gap. */
@@ -69,21 +64,20 @@ export const read = Effect.fnUntraced(function* <E, R, Refusal = never>(
     table === "kv" &&
     Buffer.compare(key, bounds.from) >= 0 &&
     (bounds.until === undefined || Buffer.compare(key, bounds.until) < 0)
-  let origin: Origin
   let page = { from: bounds.from, rows: [] as Array<Row>, bytes: 0 }
-  const pageUntil = (until: Uint8Array | undefined, isLast: boolean): Page => ({
+  const pageUntil = (
+    origin: Page["origin"],
+    until: Uint8Array | undefined,
+    isLast: boolean
+  ): Page => ({
     origin,
     rows: page.rows,
     span: Span.of({ from: page.from, until }),
     isLast
   })
-  yield* SnapshotReading.read(input, {
+  const { origin } = yield* SnapshotReading.read(input, {
     ...checks,
-    begin: (head, isAuthenticated) =>
-      Effect.sync(() => {
-        origin = { head, isAuthenticated }
-      }),
-    rows: Effect.fnUntraced(function* (tableRows: ReadonlyArray<TableRow>) {
+    rows: Effect.fnUntraced(function* (tableRows: ReadonlyArray<TableRow>, origin: Page["origin"]) {
       for (const tableRow of tableRows) state.add(tableRow)
       const selected = tableRows.filter(isSelected)
       if (selected.length === 0) return
@@ -93,7 +87,7 @@ export const read = Effect.fnUntraced(function* <E, R, Refusal = never>(
         const bytes = row.key.length + (row.saved?.value.length ?? 0)
         const isFull = page.rows.length === limits.rowsMax || page.bytes + bytes > limits.bytesMax
         if (isFull && page.rows.length > 0) {
-          yield* take(pageUntil(row.key, false))
+          yield* take(pageUntil(origin, row.key, false))
           page = { from: row.key, rows: [], bytes: 0 }
         }
         page.rows.push(row)
@@ -102,7 +96,7 @@ export const read = Effect.fnUntraced(function* <E, R, Refusal = never>(
     })
   })
   if (page.rows.length === 0) return yield* new KeysNotInSnapshot()
-  yield* take(pageUntil(bounds.until, true))
+  yield* take(pageUntil(origin, bounds.until, true))
 })
 
 function rowOf(tableRow: TableRow, reading: Reading): Row {

@@ -78,14 +78,22 @@ export interface Authentication {
   readonly fingerprint?: string | undefined
 }
 
+export interface Origin {
+  readonly head: Head
+  readonly isAuthenticated: boolean
+}
+
 /** The checks and callbacks that `read` applies to a snapshot file, listed in the order in which they run. */
 export interface Reading<E, R, Refusal> {
   /** Inspects the file's header and can reject the file. Runs before the KEK is loaded. */
   readonly accept?: (head: Head) => Effect.Effect<void, Refusal>
   /** How to verify the file's origin. A file that fails this check is refused before any row is read. */
   readonly authentication: Authentication
-  readonly begin: (head: Head, isAuthenticated: boolean) => Effect.Effect<void, E, R>
-  readonly rows: (rows: ReadonlyArray<TableRow>, of: SnapshotOf) => Effect.Effect<void, E, R>
+  readonly rows: (
+    rows: ReadonlyArray<TableRow>,
+    origin: Origin,
+    of: SnapshotOf
+  ) => Effect.Effect<void, E, R>
 }
 
 /** Reads only the file's header. */
@@ -144,14 +152,14 @@ export const withOneKekLoad = <A, E, R>(
     return yield* Effect.provideService(work, KekProvider, { source: provider.source, load })
   })
 
-/** Passes every row to `rows`, then returns the log position that the snapshot covers. */
+/** Passes every row to `rows`, then returns the origin, and the log position that the snapshot covers. */
 export const read = Effect.fnUntraced(function* <E, R, Refusal = never>(
   { bytes, name }: InputFile.Input,
-  { accept, authentication, begin, rows }: Reading<E, R, Refusal>
+  { accept, authentication, rows }: Reading<E, R, Refusal>
 ) {
   const file = new SnapshotFile.SnapshotFileReader()
   const decoder = new SnapshotDecoder()
-  let opening: { readonly key: DataKey | undefined } | undefined
+  let opening: { readonly key: DataKey | undefined; readonly origin: Origin } | undefined
   const openHead = Effect.gen(function* () {
     const head = yield* Effect.fromResult(file.head())
     if (head === undefined) return
@@ -162,8 +170,7 @@ export const read = Effect.fnUntraced(function* <E, R, Refusal = never>(
     if (problem !== undefined && !authentication.allowsUnauthenticated) {
       return yield* new SnapshotNotAuthenticated({ path: name, reason: problem })
     }
-    opening = { key }
-    yield* begin(head, key !== undefined && problem === undefined)
+    opening = { key, origin: { head, isAuthenticated: key !== undefined && problem === undefined } }
   })
   const consume = (piece: Uint8Array) =>
     Effect.gen(function* () {
@@ -173,15 +180,16 @@ export const read = Effect.fnUntraced(function* <E, R, Refusal = never>(
         const content = yield* Effect.fromResult(file.next(opening.key))
         if (content === undefined) return
         const decoded = yield* Effect.fromResult(decoder.push(content))
-        if (decoded.length > 0 && decoder.of !== undefined) yield* rows(decoded, decoder.of)
+        if (decoded.length > 0 && decoder.of !== undefined)
+          yield* rows(decoded, opening.origin, decoder.of)
       }
     })
   yield* Stream.runForEach(Stream.mapError(bytes, unreadable(name)), consume)
   const { isComplete, of } = decoder
-  if (!file.isComplete || !isComplete || of === undefined) {
+  if (!file.isComplete || !isComplete || of === undefined || opening === undefined) {
     return yield* new SnapshotCorrupted({ reason: "truncated" })
   }
-  return of
+  return { of, origin: opening.origin }
 })
 
 const keyOf = Effect.fnUntraced(function* (

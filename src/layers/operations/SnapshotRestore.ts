@@ -256,35 +256,31 @@ export const restoreHere = Effect.fnUntraced(function* (
   const member = { nodeName, incarnation, address: undefined }
   const staging = yield* Effect.flatMap(StateStore, (store) => store.stage)
   const old = new SnapshotState.SnapshotState()
-  let origin: Pick<Restored, "head" | "isAuthenticated"> | undefined
   let keyCount = 0
   let plaintextCount = 0
   const { encryption, hasKek } = yield* Keystore
   const encrypts = beginSealed === undefined ? hasKek : beginSealed && encryption !== "off"
   const life = { clusterId, member, keepsAccess, encrypts, level: yield* LevelLimit }
-  const begin = yield* Effect.cached(
-    Effect.flatMap(Clock.currentTimeMillis, (nowMillis) => {
-      const times = { nowMillis, savedAtMillis: origin?.head.savedAtMillis }
-      return writeState(staging, old, { ...life, times }, createNodeKey)
-    })
-  )
+  let begun: Effect.Success<ReturnType<typeof writeState>> | undefined
+  const begin = Effect.fnUntraced(function* ({ savedAtMillis }: Head) {
+    if (begun !== undefined) return begun
+    const times = { nowMillis: yield* Clock.currentTimeMillis, savedAtMillis }
+    begun = yield* writeState(staging, old, { ...life, times }, createNodeKey)
+    return begun
+  })
   const loadReading = yield* Effect.cached(readingOf(old))
   const salvage = skipsDamaged === true ? new RestoredRows() : undefined
   yield* report({ _tag: "Step", step: "copy" })
-  const saved = yield* SnapshotReading.read(InputFile.reporting(input, report), {
+  const { of: saved, origin } = yield* SnapshotReading.read(InputFile.reporting(input, report), {
     authentication,
-    begin: (head, isAuthenticated) =>
-      Effect.sync(() => {
-        origin = { head, isAuthenticated }
-      }),
-    rows: (rows) =>
+    rows: (rows, { head }) =>
       Effect.gen(function* () {
         const storeRows = rows.filter((row) => {
           old.add(row)
           return row.table === "kv" || row.table === "leases"
         })
         if (storeRows.length === 0) return
-        const { seal } = yield* begin
+        const { seal } = yield* begin(head)
         const reading = yield* loadReading
         if (
           salvage === undefined &&
@@ -302,7 +298,7 @@ export const restoreHere = Effect.fnUntraced(function* (
         )
       })
   })
-  const { access, addedIndexCount, level, times } = yield* begin
+  const { access, addedIndexCount, level, times } = yield* begin(origin.head)
   const of = afterCutover(saved, addedIndexCount)
   if (salvage !== undefined) yield* staging.write(salvage.end(Node.groupId))
   if (encrypts) yield* staging.write([sealsRowOf(plaintextCount)])
@@ -312,7 +308,6 @@ export const restoreHere = Effect.fnUntraced(function* (
   yield* Effect.fromResult(SnapshotCheck.check(reader, { groupId: Node.groupId, clusterId, of }))
   yield* report({ _tag: "Step", step: "install" })
   yield* install(staging, { of, level, times, record: { nodeName, incarnation, clusterId } })
-  invariant(origin !== undefined, "a snapshot that was read had a head")
   const losses: Pick<Restored, "damagedLeases" | "lost"> = salvage
     ? { lost: salvage.lost, damagedLeases: salvage.damagedLeases }
     : {}

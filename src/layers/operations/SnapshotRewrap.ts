@@ -13,8 +13,7 @@ import * as Effect from "effect/Effect"
 import { DataKey, keyBytes } from "../../domain/encryption/DataKey.ts"
 import type { KeySlot } from "../../domain/encryption/KeySlot.ts"
 import * as SlottedDek from "../../domain/encryption/SlottedDek.ts"
-import type { GroupId, KeyId } from "../../domain/Ids.ts"
-import { invariant } from "../../domain/Invariant.ts"
+import type { KeyId } from "../../domain/Ids.ts"
 import * as ReadableError from "../../domain/ReadableError.ts"
 import type { Head } from "../../domain/snapshot/SnapshotFile.ts"
 import * as SnapshotFile from "../../domain/snapshot/SnapshotFile.ts"
@@ -30,8 +29,6 @@ import * as NewFile from "./NewFile.ts"
 import * as SnapshotReading from "./SnapshotReading.ts"
 import { notWritten } from "./SnapshotSave.ts"
 import * as SnapshotVerify from "./SnapshotVerify.ts"
-
-const groupId = 0 as GroupId
 
 /** The snapshot is plaintext, so no KEK protects it. */
 export class SnapshotInClear extends ReadableError.Tagged("SnapshotInClear")<{
@@ -70,56 +67,59 @@ export interface Rewrapped extends Coverage, Pick<Head, "clusterId" | "revision"
   readonly wasAuthenticated: boolean
 }
 
-export const rewrap = Effect.fnUntraced(function* (options: Options) {
-  const { authentication, out, path, slots } = options
-  return yield* NewFile.write(out, (write) =>
-    Effect.gen(function* () {
-      const state = new SnapshotState.SnapshotState()
-      let writing: Writer | undefined
-      let head: Head | undefined
-      let wasAuthenticated = false
-      /** Starts the new file. Call it after reading the metadata rows, which come first in a snapshot. */
-      const begin = Effect.fnUntraced(function* (of: SnapshotOf) {
-        invariant(head !== undefined, "a file has a head in front of its rows")
-        const keys = yield* SnapshotVerify.keysOf(path, state)
-        const small = yield* rewrapKeys(state, keys, slots)
-        writing = new Writer({ of, small, ...(yield* makeHead(head, options)) })
-        for (const piece of writing.begin()) yield* write(piece)
-        return writing
-      })
-      const of = yield* SnapshotReading.read(yield* SnapshotReading.opened(path), {
-        authentication,
-        accept: ({ slot }) =>
-          slot === undefined ? Effect.fail(new SnapshotInClear({ path })) : Effect.void,
-        begin: (oldHead, isAuthenticated) =>
-          Effect.sync(() => {
-            head = oldHead
-            wasAuthenticated = isAuthenticated
-          }),
-        rows: (rows, of) =>
-          Effect.gen(function* () {
-            for (const row of rows) state.add(row)
-            const largeRows = rows.filter(({ table }) => SnapshotState.isLarge(table))
-            if (largeRows.length === 0) return
-            const writer = writing ?? (yield* begin(of))
-            for (const piece of writer.rows(largeRows)) yield* write(piece)
-          })
-      })
-      const last = writing ?? (yield* begin(of))
-      yield* write(last.end())
-      const { clusterId, revision } = head!
-      return { clusterId, revision, wasAuthenticated, ...last.coverage } satisfies Rewrapped
+export const rewrap = (options: Options) =>
+  NewFile.write(options.out, (write) => copy(options, write)).pipe(
+    Effect.catchTag("PlatformError", (cause) => Effect.fail(notWritten(options.out)(cause)))
+  )
+
+const copy = Effect.fnUntraced(function* (options: Options, write: NewFile.Write) {
+  const { authentication, path, slots } = options
+  const state = new SnapshotState.SnapshotState()
+  /** Starts the new file. Call it after reading the metadata rows, which come first in a snapshot. */
+  const begin = Effect.fnUntraced(function* (oldHead: Head, of: SnapshotOf) {
+    const metadata = rewrapKeys(yield* SnapshotVerify.keysOf(path, state), slots)
+    const { coverage, head, key } = yield* makeHead(oldHead, options)
+    const encoder = new SnapshotEncoder(of)
+    const file = new SnapshotFile.SnapshotFileWriter(head, key)
+    const add = Effect.fnUntraced(function* (rows: ReadonlyArray<TableRow>) {
+      for (const row of rows) {
+        const chunk = encoder.add(row)
+        if (chunk !== undefined) yield* write(file.frame(chunk, false))
+      }
     })
-  ).pipe(Effect.catchTag("PlatformError", (cause) => Effect.fail(notWritten(out)(cause))))
+    const end = () =>
+      Buffer.concat([file.frame(encoder.end(), false), file.frame(new Uint8Array(), true)])
+    yield* write(file.begin)
+    yield* write(file.frame(encoder.header, false))
+    yield* add(metadata)
+    return { add, coverage, end }
+  })
+  let writer: Effect.Success<ReturnType<typeof begin>> | undefined
+  const { of, origin } = yield* SnapshotReading.read(yield* SnapshotReading.opened(path), {
+    authentication,
+    accept: ({ slot }) =>
+      slot === undefined ? Effect.fail(new SnapshotInClear({ path })) : Effect.void,
+    rows: (rows, { head }, of) =>
+      Effect.gen(function* () {
+        for (const row of rows) state.add(row)
+        const largeRows = rows.filter(({ table }) => SnapshotState.isLarge(table))
+        if (largeRows.length === 0) return
+        writer ??= yield* begin(head, of)
+        yield* writer.add(largeRows)
+      })
+  })
+  const { coverage, end } = writer ?? (yield* begin(origin.head, of))
+  yield* write(end())
+  const { clusterId, revision } = origin.head
+  return {
+    clusterId,
+    revision,
+    wasAuthenticated: origin.isAuthenticated,
+    ...coverage
+  } satisfies Rewrapped
 })
 
 type Slots = ReadonlyArray<KeySlot>
-
-interface NewHead {
-  readonly head: Head
-  readonly key: DataKey
-  readonly coverage: Coverage
-}
 
 /**
  * Returns the header and the encryption key of the new file. The header includes any available proofs of the
@@ -142,7 +142,7 @@ const makeHead = Effect.fnUntraced(function* (old: Head, { nodeSlot, prove, slot
   ]
   const unprovenSlots = unprovenAmong(slots, provenNames, proofs.length)
   const coverage = { isProven: proofs.length > 0, unprovenSlots, givenSlot }
-  return { head: { ...head, origin: { ...origin, proofs } }, key, coverage } satisfies NewHead
+  return { head: { ...head, origin: { ...origin, proofs } }, key, coverage }
 })
 
 /** A proof does not name its KEK. So the other slots count as proven only if a proof is left for each. */
@@ -158,22 +158,20 @@ function unprovenAmong(
 }
 
 /** Returns the snapshot's metadata rows, with every data key re-encrypted for the KEKs in `slots`. */
-const rewrapKeys = Effect.fnUntraced(function* (
-  snapshot: SnapshotState.SnapshotState,
-  keys: ReadonlyMap<KeyId, DataKey>,
+function rewrapKeys(
+  { dataKeys, state: old }: Effect.Success<ReturnType<typeof SnapshotVerify.keysOf>>,
   slots: Slots
-) {
-  const state = (yield* Effect.fromResult(snapshot.load(groupId)))?.copy()
-  invariant(state !== undefined, "a snapshot has a state")
+): ReadonlyArray<TableRow> {
+  const state = old.copy()
   state.sidecar = {
     ...state.sidecar,
     keys: state.sidecar.keys.map((key) => ({
       ...key,
-      wrapped: SlottedDek.seal({ slots, isExposed: true }, keys.get(key.id)!)
+      wrapped: SlottedDek.seal({ slots, isExposed: true }, dataKeys.get(key.id)!)
     }))
   }
   return SnapshotState.rowsOf(state)
-})
+}
 
 /** Generates the random key that encrypts the new file. */
 const generateKey = ({ clusterId }: Head): DataKey =>
@@ -181,41 +179,3 @@ const generateKey = ({ clusterId }: Head): DataKey =>
     { id: randomInt(1, 2 ** 32) as KeyId, purpose: "storage", clusterId },
     randomFillSync(new Uint8Array(keyBytes))
   )
-
-interface Parts extends NewHead {
-  readonly of: SnapshotOf
-  readonly small: ReadonlyArray<TableRow>
-}
-
-/** Encodes one snapshot file. An instance has mutable state, so it cannot be reused. */
-class Writer {
-  readonly coverage: Coverage
-  private readonly encoder: SnapshotEncoder
-  private readonly file: SnapshotFile.SnapshotFileWriter
-  private readonly small: ReadonlyArray<TableRow>
-
-  constructor({ coverage, head, key, of, small }: Parts) {
-    this.coverage = coverage
-    this.encoder = new SnapshotEncoder(of)
-    this.file = new SnapshotFile.SnapshotFileWriter(head, key)
-    this.small = small
-  }
-
-  begin(): ReadonlyArray<Uint8Array> {
-    return [this.file.begin, this.file.frame(this.encoder.header, false), ...this.rows(this.small)]
-  }
-
-  rows(rows: ReadonlyArray<TableRow>): ReadonlyArray<Uint8Array> {
-    return rows.flatMap((row) => {
-      const chunk = this.encoder.add(row)
-      return chunk === undefined ? [] : [this.file.frame(chunk, false)]
-    })
-  }
-
-  end(): Uint8Array {
-    return Buffer.concat([
-      this.file.frame(this.encoder.end(), false),
-      this.file.frame(new Uint8Array(), true)
-    ])
-  }
-}

@@ -111,13 +111,8 @@ const check = Effect.fnUntraced(function* (
     const isSealed = Result.isSuccess(value) && value.success.isSealed
     if (isSealed) counts.sealedCount += 1
   }
-  let origin: Pick<Verified, "head" | "isAuthenticated"> | undefined
-  yield* SnapshotReading.read(input, {
+  const { origin } = yield* SnapshotReading.read(input, {
     authentication,
-    begin: (head, isAuthenticated) =>
-      Effect.sync(() => {
-        origin = { head, isAuthenticated }
-      }),
     rows: (rows) =>
       Effect.gen(function* () {
         for (const row of rows) state.add(row)
@@ -132,24 +127,22 @@ const check = Effect.fnUntraced(function* (
   if (unreadable > 0) {
     return yield* new SnapshotValuesUnreadable({ unreadable, keyCount: totals.keyCount })
   }
-  invariant(origin !== undefined, "a complete snapshot has a header")
   return { ...origin, ...totals, dekCount }
 }, SnapshotReading.withOneKekLoad)
 
 /** Returns what is needed to verify the rows of this snapshot. */
 export const readingOf = Effect.fnUntraced(function* (path: string, snapshot: SnapshotState) {
-  const dataKeys = yield* keysOf(path, snapshot)
-  const state = yield* Effect.fromResult(snapshot.load(groupId))
-  return CopyCheck.readingOf(state!, (id) => dataKeys.get(id))
+  const { dataKeys, state } = yield* keysOf(path, snapshot)
+  return CopyCheck.readingOf(state, (id) => dataKeys.get(id))
 })
 
-/** Unwraps every data key of the cluster. */
+/** Unwraps every data key of the cluster. Also returns the snapshot's state. */
 export const keysOf = Effect.fnUntraced(function* (path: string, snapshot: SnapshotState) {
   const state = yield* Effect.fromResult(snapshot.load(groupId))
   invariant(state !== undefined, "a snapshot has a state")
   const wrapped = state.sidecar.keys
   const dataKeys = new Map<KeyId, DataKey>()
-  if (wrapped.length === 0) return dataKeys
+  if (wrapped.length === 0) return { dataKeys, state }
   const kek = yield* Effect.flatMap(KekProvider, ({ load }) => load)
   if (kek === undefined) return yield* new SnapshotReading.SnapshotKeyMissing()
   for (const identity of wrapped) {
@@ -159,5 +152,5 @@ export const keysOf = Effect.fnUntraced(function* (path: string, snapshot: Snaps
     }
     dataKeys.set(identity.id, key.success)
   }
-  return dataKeys
+  return { dataKeys, state }
 })

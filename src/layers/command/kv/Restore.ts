@@ -15,7 +15,6 @@ import * as Stream from "effect/Stream"
 import type { Counts, KeyDifference } from "../../../domain/snapshot/KeyDifference.ts"
 import { KvStore } from "../../../services/requests/KvStore.ts"
 import type * as KvRestore from "../../operations/KvRestore.ts"
-import type { Origin } from "../../operations/SnapshotKeys.ts"
 import * as SnapshotReading from "../../operations/SnapshotReading.ts"
 import type * as Procedure from "../../procedures/Procedure.ts"
 import * as Client from "../Client.ts"
@@ -100,7 +99,7 @@ interface Mode {
 }
 
 const makePrinter = Effect.map(Output.Json, (isJson) => {
-  let origin: Origin
+  let origin: SnapshotReading.Origin
   let writtenCount = 0
   /** False once the reader has closed the pipe. */
   let stdout: Result.Result<boolean, Output.OutputFailure> = Result.succeed(true)
@@ -139,7 +138,11 @@ const makePrinter = Effect.map(Output.Json, (isJson) => {
 const isWritten = ({ state }: KeyDifference): boolean =>
   state === "restored" || state === "replaced"
 
-function textOf(counts: Counts, { head, isAuthenticated }: Origin, mode: Mode): string {
+function textOf(
+  counts: Counts,
+  { head, isAuthenticated }: SnapshotReading.Origin,
+  mode: Mode
+): string {
   const numbers = Object.entries(counts).flatMap(([state, count]) =>
     count === 0 ? [] : [`${count} ${state}`]
   )
