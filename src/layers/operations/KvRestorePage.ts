@@ -13,6 +13,7 @@ import type { Revision } from "../../domain/Ids.ts"
 import * as Limits from "../../domain/Limits.ts"
 import type { KeyedValue } from "../../domain/machine/ValueStore.ts"
 import * as KeyDifference from "../../domain/snapshot/KeyDifference.ts"
+import { keyText } from "../../domain/state/Changes.ts"
 import type { KvStore, RangePage } from "../../services/requests/KvStore.ts"
 import * as ExpiringWrites from "../decorators/ExpiringWrites.ts"
 import type * as SnapshotKeys from "./SnapshotKeys.ts"
@@ -68,8 +69,6 @@ export const restore = Effect.fnUntraced(function* (
   } while (continuation !== undefined)
 })
 
-const nameOf = (key: Uint8Array): string => Buffer.from(key).toString("latin1")
-
 /** `rows` and `entries` cover the same range of keys. */
 const restoreRows = Effect.fnUntraced(function* (
   rows: ReadonlyArray<SnapshotKeys.Row>,
@@ -77,11 +76,11 @@ const restoreRows = Effect.fnUntraced(function* (
   { dryRun, onInterrupt, overwritesThrough, report, store }: Options
 ) {
   const nowMillis = yield* Clock.currentTimeMillis
-  const unmatched = new Map(entries.map((entry) => [nameOf(entry.key), entry]))
+  const unmatched = new Map(entries.map((entry) => [keyText(entry.key), entry]))
   const findings: Array<Finding> = []
   const writes: Array<Write> = []
   for (const { key, saved } of rows) {
-    const name = nameOf(key)
+    const name = keyText(key)
     const live = unmatched.get(name)
     unmatched.delete(name)
     const state = KeyDifference.stateOf(saved, live, nowMillis)

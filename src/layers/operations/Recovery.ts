@@ -134,7 +134,7 @@ export const recover = Effect.fnUntraced(function* (options: Options) {
       const creating = ProgressMeter.during(`creating a new cluster from the data of ${directory}`)
       if (!skipsDamaged) return yield* creating(restoreAll(drafting, copy))
       return yield* creating(restoreRest(drafting, yield* rescue(copy)))
-    }).pipe(explainDamage(directory, !skipsDamaged), silently)
+    }).pipe(unlessDamaged, Effect.flatMap(explainDamage(directory, !skipsDamaged)), silently)
   }, Effect.scoped)
   const restoration: Restoration = yield* NewDataDirectory.fill(into, build)
   const { halt: cause, kept: position, survivor } = restoration
@@ -213,9 +213,7 @@ const restoreRest = Effect.fnUntraced(function* (
   const rescued =
     Result.isFailure(reachable) && isLogWhole
       ? yield* Rescue.emptyState(original)
-      : yield* Effect.mapError(Effect.fromResult(reachable), (damage) =>
-          survivorDamaged(directory, false, damage)
-        )
+      : yield* explainDamage(directory, false)(reachable)
   const replayed =
     Result.isSuccess(reachable) && isLogWhole && rescued.appliedIndex <= log.survivor.lastIndex
       ? yield* replayFromStart(original)
@@ -337,18 +335,12 @@ const unlessDamaged = <A, E, R>(
 
 const explainDamage =
   (directory: string, canSkip: boolean) =>
-  <A, E, R>(step: Effect.Effect<A, E, R>): Effect.Effect<A, E | SurvivorDamaged, R> =>
-    Effect.catchCause(step, (cause): Effect.Effect<never, E | SurvivorDamaged> => {
-      const damage = damageIn(cause)
-      if (damage === undefined) return Effect.failCause(cause)
-      return Effect.fail(survivorDamaged(directory, canSkip, damage))
+  <A>(result: Result.Result<A, Error>): Effect.Effect<A, SurvivorDamaged> =>
+    Effect.mapError(Effect.fromResult(result), (damage) => {
+      // The advice of the error is meant for a running cluster.
+      const detail = damage instanceof StateDamaged ? damage.detail : Explanation.of(damage).finding
+      return new SurvivorDamaged({ directory, detail, canSkip })
     })
-
-function survivorDamaged(directory: string, canSkip: boolean, damage: Error): SurvivorDamaged {
-  // The advice of the error is meant for a running cluster.
-  const detail = damage instanceof StateDamaged ? damage.detail : Explanation.of(damage).finding
-  return new SurvivorDamaged({ directory, detail, canSkip })
-}
 
 /**
  * Applies as much of the log as possible.

@@ -175,7 +175,7 @@ const encrypt = Effect.fnUntraced(function* (
   const rewrite = yield* runStep("rewrite", rewriteOnce(client, report))
   const runScrub = needsEveryMember ? RollingScrub.run : RollingScrub.runWhileAllAnswer
   let scrub = yield* runStep("scrub", runScrub(client, { again: false }, report))
-  let audit = yield* runStep("audit", EncryptionAudit.run(client))
+  let audit = yield* runStep("audit", client.clusterAudit)
   const only = scrubbedTooEarly(scrub, audit)
   if (only.size > 0) {
     const second = yield* runStep("scrub", runScrub(client, { again: true, only }, report))
@@ -183,7 +183,7 @@ const encrypt = Effect.fnUntraced(function* (
       (member) => second.members.find(({ memberId }) => memberId === member.memberId) ?? member
     )
     scrub = { ...second, members }
-    audit = yield* runStep("audit", EncryptionAudit.run(client))
+    audit = yield* runStep("audit", client.clusterAudit)
   }
   const isClean = EncryptionAudit.isClean(audit)
   const result: Result = {

@@ -1,5 +1,5 @@
 /**
- * Asks every member what it still holds in plaintext, and explains the answer (SPEC §18).
+ * Explains what the members still hold in plaintext, according to their audit (SPEC §18).
  *
  * An audit is clean only if every member has answered and none holds plaintext. Otherwise, `reasonsOf`
  * explains each problem.
@@ -10,7 +10,6 @@ import type { AuditedMember, ClusterAudit } from "../../domain/api/AuditApi.ts"
 import type * as FileHistory from "../../domain/audit/FileHistory.ts"
 import * as MemberAudit from "../../domain/audit/MemberAudit.ts"
 import * as PrintableText from "../../domain/PrintableText.ts"
-import type { Client } from "./ProcedureClient.ts"
 
 export const isCleanMember = ({ audit }: AuditedMember): boolean =>
   audit !== undefined && MemberAudit.leftOf(audit).length === 0
@@ -18,8 +17,6 @@ export const isCleanMember = ({ audit }: AuditedMember): boolean =>
 /** Whether the audit proves that no member holds plaintext. An audit that lists no members proves nothing. */
 export const isClean = ({ isConfirmed, members }: ClusterAudit): boolean =>
   isConfirmed && members.length > 0 && members.every(isCleanMember)
-
-export const run = (client: Client) => client.clusterAudit
 
 /** Returns the reasons why an audit is not clean, one sentence each. */
 export const reasonsOf = ({ isConfirmed, members }: ClusterAudit): ReadonlyArray<string> => {

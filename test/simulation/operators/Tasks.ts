@@ -238,7 +238,7 @@ export const tasks = {
       Effect.map(Procedure.run(EncryptEverything.make(client)), (result) => result.isClean)
     ),
   audit: (stage, client) =>
-    auditing(stage, Effect.map(EncryptionAudit.run(client), EncryptionAudit.isClean)),
+    auditing(stage, Effect.map(client.clusterAudit, EncryptionAudit.isClean)),
   scrub: (stage, client) =>
     claiming(
       stage,

@@ -56,9 +56,7 @@ export const command = Client.command(
   "audit",
   "Count the plaintext in the files of every member, and explain each finding",
   Effect.fnUntraced(function* (client) {
-    const audit = yield* Effect.scoped(
-      Effect.andThen(showProgress(client), EncryptionAudit.run(client))
-    )
+    const audit = yield* Effect.scoped(Effect.andThen(showProgress(client), client.clusterAudit))
     yield* Output.answer(answerOf(audit))
     if (!EncryptionAudit.isClean(audit)) return yield* new AnswerIsNo()
   })
