@@ -59,13 +59,8 @@ const make = Effect.gen(function* () {
    */
   const mayPropose = () => engine.status().role === "Leader" && space.refusal() === undefined
   /** Failures are transient, so they are ignored and the update is retried on the next tick. */
-  const updateLoop = Effect.forever(
-    Effect.andThen(
-      Effect.ignore(Effect.suspend(() => (mayPropose() ? update : Effect.void))),
-      Effect.sleep(tickMillis)
-    )
-  )
-  yield* Periodic.fork("address update", updateLoop)
+  const step = Effect.ignore(Effect.suspend(() => (mayPropose() ? update : Effect.void)))
+  yield* Periodic.forever("address update", Effect.andThen(step, Effect.sleep(tickMillis)))
 })
 
 export const layer = Layer.effectDiscard(make)

@@ -11,6 +11,7 @@
  */
 import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"
+import type * as Scope from "effect/Scope"
 import * as ReplicatedState from "../../domain/apply/ReplicatedState.ts"
 import type { RecordCorrupted } from "../../domain/bytes/Errors.ts"
 import type { NodeStopped, SpaceLow } from "../../domain/engine/Errors.ts"
@@ -123,12 +124,17 @@ type Refusal = DataDirectoryFailure | Replaced | SpaceLow | StateDamaged
 const asResult = (failure: Refusal): Effect.Effect<Result.Result<void, Refusal>> =>
   Effect.succeed(Result.fail(failure))
 
-const scrubState = Effect.fnUntraced(function* (
+/**
+ * Copies the state into a new file, and switches to that file. A failure or interruption before the switch
+ * leaves the old state in use. `onProgress` receives the number of rows in each page of the scan. With
+ * `verify`, a damaged state is not copied.
+ */
+export const renew = Effect.fnUntraced(function* (
   groupId: GroupId,
-  onProgress: (rowCount: number) => void,
-  verify: Verify | undefined,
-  isFreeing: boolean
-) {
+  onProgress: (rowCount: number) => void = () => {},
+  verify?: Verify,
+  isFreeing = false
+): Effect.fn.Return<void, Failure, RaftEngine | RaftLogStore | Scope.Scope | StateStore> {
   const { betweenRounds } = yield* RaftEngine
   const log = yield* RaftLogStore
   const store = yield* StateStore
@@ -168,17 +174,4 @@ const scrubState = Effect.fnUntraced(function* (
     })
   )
   yield* Effect.flatMap(betweenRounds(rest), Effect.fromResult)
-})
-
-/**
- * Copies the state into a new file, and switches to that file. A failure or interruption before the switch
- * leaves the old state in use. `onProgress` receives the number of rows in each page of the scan. With
- * `verify`, a damaged state is not copied.
- */
-export const renew = (
-  groupId: GroupId,
-  onProgress: (rowCount: number) => void = () => {},
-  verify?: Verify,
-  isFreeing = false
-): Effect.Effect<void, Failure, RaftEngine | RaftLogStore | StateStore> =>
-  Effect.scoped(scrubState(groupId, onProgress, verify, isFreeing))
+}, Effect.scoped)

@@ -6,22 +6,18 @@
  * If a data key is wrapped with a slot's public key, the KEK behind that slot can always unwrap it.
  * Proof: `test/layers/encryption/SlotChange.test.ts`.
  */
-import type { DataKey, KeyEncryptionKey, KeyPurpose } from "../../domain/encryption/DataKey.ts"
+import type { DataKey, KeyEncryptionKey } from "../../domain/encryption/DataKey.ts"
 import * as KeySlot from "../../domain/encryption/KeySlot.ts"
 import * as SlottedDek from "../../domain/encryption/SlottedDek.ts"
-import type { ClusterId, KeyId } from "../../domain/Ids.ts"
+import type { KeyId } from "../../domain/Ids.ts"
 import { invariant } from "../../domain/Invariant.ts"
-import type { KeystoreSlots } from "../../services/encryption/Keystore.ts"
+import type { Keystore, KeystoreSlots } from "../../services/encryption/Keystore.ts"
 
 interface Parts {
   /** Returns the KEKs, newest first. The last is the KEK that the node started with. */
   readonly keks: () => ReadonlyArray<KeyEncryptionKey>
   readonly held: (id: KeyId) => DataKey | undefined
-  readonly draw: (drawing: {
-    readonly clusterId: ClusterId
-    readonly purpose: KeyPurpose
-    readonly taken: ReadonlySet<KeyId>
-  }) => DataKey
+  readonly draw: (drawing: Parameters<Keystore["Service"]["draw"]>[0]) => DataKey
 }
 
 export const make = ({ draw, held, keks }: Parts): KeystoreSlots => {

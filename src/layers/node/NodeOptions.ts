@@ -82,10 +82,7 @@ export const checkName = ({ nodeName }: Options): Effect.Effect<void, SettingRef
 export const check = Effect.fnUntraced(function* (options: Options) {
   NodeGlobals.check()
   yield* checkName(options)
-  if (typeof (options.beginSealed ?? false) !== "boolean") {
-    return yield* invalid("beginSealed", "true or false")
-  }
-  for (const name of ["rebuildState", "forgetRollback"] as const) {
+  for (const name of ["beginSealed", "rebuildState", "forgetRollback"] as const) {
     if (typeof (options[name] ?? false) !== "boolean") return yield* invalid(name, "true or false")
   }
   if (!NodeParts.isReplacements(options.parts ?? {})) {
