@@ -5,17 +5,16 @@ import { tmpdir } from "node:os"
 import { basename, join } from "node:path"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
-import * as Result from "effect/Result"
 import type * as Scope from "effect/Scope"
 import * as ReplicatedState from "../../domain/apply/ReplicatedState.ts"
 import type { KeyEncryptionKey } from "../../domain/encryption/DataKey.ts"
 import { EncryptionNotBootstrapped, KekMismatch } from "../../domain/encryption/Errors.ts"
 import type { WrappedKey } from "../../domain/encryption/SidecarState.ts"
-import * as SlottedDek from "../../domain/encryption/SlottedDek.ts"
 import * as ReadableError from "../../domain/ReadableError.ts"
 import { DataDirectoryFailure, EncryptionStateMissing } from "../../domain/state/Errors.ts"
 import { KekProvider } from "../../services/encryption/KekProvider.ts"
 import { StateStore } from "../../services/storage/StateStore.ts"
+import * as HeldKeks from "../encryption/HeldKeks.ts"
 import { groupId } from "../node/Node.ts"
 import * as StoppedNode from "../node/StoppedNode.ts"
 import * as LmdbRemoval from "../storage/LmdbRemoval.ts"
@@ -48,13 +47,9 @@ const openKeys = Effect.fnUntraced(function* (
   kek: KeyEncryptionKey
 ) {
   if (keys.length === 0) return yield* new EncryptionNotBootstrapped({})
-  const unopenedKeys = keys.filter((identity) =>
-    Result.isFailure(SlottedDek.unwrap({ kek, identity }, identity.wrapped))
-  )
-  if (unopenedKeys.length > 0) {
-    const keyIds = unopenedKeys.map(({ id }) => id)
+  const keyIds = HeldKeks.unwrapAll([kek], keys).mismatched
+  if (keyIds.length > 0)
     return yield* new KekMismatch({ keyIds, opening: { kind: "directory", path } })
-  }
   return keys.length
 })
 

@@ -198,9 +198,7 @@ const fromProgram = ({
     )
   ).pipe(
     Stream.tap((event) =>
-      Effect.forEach(event._tag === "Done" ? warningsOf(event.result) : [], (text) =>
-        Effect.logWarning(text)
-      )
+      Procedure.logWarnings(event._tag === "Done" ? warningsOf(event.result) : [])
     )
   )
 

@@ -127,7 +127,8 @@ export const makeForProgram = (
     Effect.fnUntraced(function* (report: Procedure.Report<Event>) {
       const run = EncryptionChecks.begin(caller, client)
       yield* untilLevel(client, Level.sealedNames)
-      const check = (name: EncryptionChecks.Name) => Effect.flatMap(run.check(name), log)
+      const check = (name: EncryptionChecks.Name) =>
+        Effect.flatMap(run.check(name), Procedure.logWarnings)
       // Both wait for a member that is down, so they wait together.
       yield* Effect.all([check("room"), check("restart")], { concurrency: 2 })
       const { cutoverIndex, rewrite } = yield* untilKnown(client, client.encryptionStatus)
@@ -135,7 +136,8 @@ export const makeForProgram = (
       const hasDataLeft = cutoverIndex === 0 || !hasEnded(rewrite)
       const warnAndReport: Procedure.Report<Event> = Effect.fnUntraced(function* (event) {
         yield* report(event)
-        if (hasDataLeft && isChange(event)) yield* log(yield* run.check("restart"))
+        if (hasDataLeft && isChange(event))
+          yield* Procedure.logWarnings(yield* run.check("restart"))
       })
       const result = yield* Effect.flatMap(
         encrypt(run.client, warnAndReport, hasDataLeft),
@@ -146,9 +148,6 @@ export const makeForProgram = (
       return result
     })
   )
-
-const log = (warnings: ReadonlyArray<string>): Effect.Effect<void> =>
-  Effect.forEach(warnings, (text) => Effect.logWarning(text), { discard: true })
 
 const addOverQuota = (client: Client, room: RoomCheck.Room | undefined) => (result: Result) =>
   Effect.map(

@@ -93,3 +93,7 @@ export const run = <Event extends Tagged, E, R, E2 = never, R2 = never>(
     )
     return done.result
   }).pipe(CallerGuard.ofEffect)
+
+/** Logs the warnings of a procedure that a program runs. */
+export const logWarnings = (warnings: ReadonlyArray<string>): Effect.Effect<void> =>
+  Effect.forEach(warnings, (text) => Effect.logWarning(text), { discard: true })
