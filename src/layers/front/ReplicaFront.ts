@@ -14,11 +14,9 @@ import type { QuiescenceBarrier } from "../../services/cutover/QuiescenceBarrier
 import type { MemberConnection } from "../../services/front/MemberConnection.ts"
 import type { NodeConfig } from "../../services/node/NodeConfig.ts"
 import type { NodeStatus } from "../../services/node/NodeStatus.ts"
-import type { Transport } from "../../services/peer/Transport.ts"
 import { Replica } from "../../services/requests/Replica.ts"
 import * as Forwarding from "./Forwarding.ts"
 import * as InterruptedWrites from "./InterruptedWrites.ts"
-import * as MemberConnectionSocket from "./MemberConnectionSocket.ts"
 import * as OtherCopies from "./OtherCopies.ts"
 import * as RetryPolicies from "./RetryPolicies.ts"
 import * as Routes from "./Routes.ts"
@@ -58,10 +56,4 @@ type Needs = ClusterAdmin | NodeConfig | NodeStatus | QuiescenceBarrier | Replic
 export const layerOver: Layer.Layer<Replica, never, MemberConnection | Needs> = Layer.provide(
   Layer.effect(Replica, make),
   InterruptedWrites.layer
-)
-
-/** Like {@link layerOver}, and reaches the other members over sockets. */
-export const layer: Layer.Layer<Replica, never, Needs | Transport> = Layer.provide(
-  layerOver,
-  MemberConnectionSocket.layer
 )

@@ -47,7 +47,8 @@ export interface Options {
   readonly clientEndpoint: Effect.Effect<string | undefined>
 }
 
-const make = Effect.fnUntraced(function* (options: Options) {
+/** Builds the transport and also returns its bound address, for callers that listen on port 0. */
+export const open = Effect.fnUntraced(function* (options: Options) {
   const { clientEndpoint } = options
   const openings = yield* PeerBoots
   const identity: Identity.PeerIdentity = yield* Identity.make({
@@ -181,9 +182,6 @@ const registerRequestDialler = Effect.fnUntraced(function* (
   })
 })
 
-/** Builds the transport and also returns its bound address, for callers that listen on port 0. */
-export const open = make
-
 export const layer = (
   options: Options
 ): Layer.Layer<
@@ -193,5 +191,5 @@ export const layer = (
 > =>
   Layer.effect(
     Transport,
-    Effect.map(make(options), ({ transport }) => transport)
+    Effect.map(open(options), ({ transport }) => transport)
   )

@@ -2,9 +2,9 @@
 import { it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import { MemoryDatabase } from "../../../src/layers/database-log/MemoryDatabase.ts"
-import * as SeatMemory from "../../../src/layers/database-log/SeatMemory.ts"
 import * as SharedLogMemory from "../../../src/layers/database-log/SharedLogMemory.ts"
 import { durable, keepsSeatsSeparate, prompt } from "../../contracts/SeatStore.ts"
+import * as SeatMemory from "./SeatMemory.ts"
 
 const on = (database: MemoryDatabase, log: string) =>
   Effect.provide([SeatMemory.layer({ database, log }), SharedLogMemory.layer({ database, log })])

@@ -13,7 +13,6 @@ import { vi } from "vitest"
 import { SharedLogUnavailable } from "../../../src/domain/database-log/Errors.ts"
 import * as Seat from "../../../src/domain/database-log/Seat.ts"
 import { MemoryDatabase } from "../../../src/layers/database-log/MemoryDatabase.ts"
-import * as SeatMemory from "../../../src/layers/database-log/SeatMemory.ts"
 import * as SharedLogMemory from "../../../src/layers/database-log/SharedLogMemory.ts"
 import * as Takeover from "../../../src/layers/database-log/Takeover.ts"
 import * as KeystoreLive from "../../../src/layers/encryption/KeystoreLive.ts"
@@ -31,6 +30,7 @@ import { Sim } from "../../simulation/Sim.ts"
 import { LogLines } from "../../support/LogLines.ts"
 import { kek } from "../../support/MemoryNode.ts"
 import * as NodeCalls from "../../support/NodeCalls.ts"
+import * as SeatMemory from "./SeatMemory.ts"
 
 export const gibibyte = 2 ** 30
 

@@ -8,6 +8,7 @@ import { Malformed } from "../../../src/domain/bytes/Errors.ts"
 import { ValueCorrupted } from "../../../src/domain/kv/Errors.ts"
 import * as Limits from "../../../src/domain/Limits.ts"
 import { SessionId } from "../../../src/domain/log/Request.ts"
+import * as MemberConnectionSocket from "../../../src/layers/front/MemberConnectionSocket.ts"
 import * as ReplicaFront from "../../../src/layers/front/ReplicaFront.ts"
 import * as ReplicaLive from "../../../src/layers/requests/ReplicaLive.ts"
 import { MemoryDisk } from "../../../src/layers/storage/MemoryDisk.ts"
@@ -40,7 +41,10 @@ const appending = Layer.succeed(StateMachine, {
 
 /** As a program with a node inside it has it. */
 const frontedNode = (options: MemoryNodeOptions) =>
-  ReplicaFront.layer.pipe(Layer.provideMerge(replicaNode(options)))
+  ReplicaFront.layerOver.pipe(
+    Layer.provide(MemberConnectionSocket.layer),
+    Layer.provideMerge(replicaNode(options))
+  )
 
 const node = (disk = new MemoryDisk()) => frontedNode({ disk }).pipe(Layer.provideMerge(appending))
 

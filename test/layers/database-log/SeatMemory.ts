@@ -5,10 +5,10 @@
  */
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
-import { SharedLogUnavailable } from "../../domain/database-log/Errors.ts"
-import * as Seat from "../../domain/database-log/Seat.ts"
-import { SeatStore, type Write } from "../../services/database-log/SeatStore.ts"
-import type { Options } from "./SharedLogMemory.ts"
+import { SharedLogUnavailable } from "../../../src/domain/database-log/Errors.ts"
+import * as Seat from "../../../src/domain/database-log/Seat.ts"
+import type { Options } from "../../../src/layers/database-log/SharedLogMemory.ts"
+import { SeatStore, type Write } from "../../../src/services/database-log/SeatStore.ts"
 
 export function layer({ database, log }: Options): Layer.Layer<SeatStore> {
   const attempt = <A>(use: (stored: string) => A): Effect.Effect<A, SharedLogUnavailable> =>
