@@ -29,10 +29,11 @@ export interface Options {
 export const keysOf = ({ prefix = "cluster/" }: Options) =>
   MessageRecords.keysUnder(`${prefix}message/`)
 
-/** Runs one storage call and logs any failure. During shutdown, the call has a time limit. */
+/** Runs one storage call, and wraps and logs any failure. During shutdown, the call has a time limit. */
 export const makeRun = Effect.map(FailureLog.make, (logFailures) => {
   const limit = MessageShutdown.make()
-  return <A, E>(operation: string, call: Effect.Effect<A, E>) => logFailures(operation, limit(call))
+  return <A, E>(operation: string, call: Effect.Effect<A, E>) =>
+    logFailures(operation, limit(failing(call)))
 })
 
 /** Builds the methods with a `run` of their own. */
@@ -51,24 +52,21 @@ export const makeMethods = Effect.fnUntraced(function* (
   const repair = yield* MessageRepair.make(keys, { replies, requestOf })
   const parts = { claims, repair, replies, requestOf, scan }
   const messages = yield* MessageReads.makeMessages(keys, parts)
-  const answers = yield* MessageReads.makeAnswers(keys, parts)
-  const { requestsForAddress } = yield* MessageReads.makeOfAddress(keys)
+  const requestsForAddress = yield* MessageReads.makeOfAddress(keys)
+  const requestIdOf = yield* MessageReads.makeRequestIdOf(keys)
   const saveRequest = yield* MessageRequests.makeSave(keys, parts)
   const saveControl = yield* MessageWrites.makeSaveControl(keys, parts)
   const saveReply = yield* MessageReplies.makeSave(keys, parts)
-  const { clearReplies } = yield* MessageWrites.makeReopening(keys, parts)
+  const clearReplies = yield* MessageWrites.makeReopening(keys, parts)
   const { clearAddress, deleteProcessed } = yield* MessageWrites.makeRemovals(keys, parts)
-  const saveEnvelope: MessageStorage.Encoded["saveEnvelope"] = ({
+  const saveEnvelope = ({
     deliverAt,
     envelope,
     primaryKey
-  }) =>
+  }: Parameters<MessageStorage.Encoded["saveEnvelope"]>[0]) =>
     envelope._tag === "Request"
-      ? failing(repeated(saveRequest({ envelope, primaryKey, deliverAt })))
-      : Effect.as(
-          failing(repeated(saveControl(envelope))),
-          MessageStorage.SaveResultEncoded.Success()
-        )
+      ? repeated(saveRequest({ envelope, primaryKey, deliverAt }))
+      : Effect.as(repeated(saveControl(envelope)), MessageStorage.SaveResultEncoded.Success())
   const withLogging =
     <Args extends ReadonlyArray<unknown>, A, E>(
       operation: string,
@@ -84,12 +82,12 @@ export const makeMethods = Effect.fnUntraced(function* (
   const encoded: MessageStorage.Encoded = {
     ...newerMethods,
     saveEnvelope: withLogging("store a message", saveEnvelope),
-    saveReply: (reply) => run("store a reply", failing(saveReply(reply))),
+    saveReply: withLogging("store a reply", saveReply),
     unprocessedMessages: withLogging("read messages", messages.unprocessedMessages),
     unprocessedMessagesById: withLogging("read messages", messages.unprocessedMessagesById),
-    requestIdForPrimaryKey: withLogging("find a request", answers.requestIdForPrimaryKey),
-    repliesFor: withLogging("read replies", answers.repliesFor),
-    repliesForUnfiltered: withLogging("read replies", answers.repliesForUnfiltered),
+    requestIdForPrimaryKey: withLogging("find a request", requestIdOf),
+    repliesFor: withLogging("read replies", (ids) => repeated(replies.allOf(ids, true))),
+    repliesForUnfiltered: withLogging("read replies", (ids) => repeated(replies.allOf(ids, false))),
     clearReplies: withLogging("reset a request", clearReplies),
     clearAddress: withLogging("remove messages", clearAddress),
     withTransaction: (yield* Writes.make).transaction,

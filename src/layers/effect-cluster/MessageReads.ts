@@ -21,7 +21,6 @@ import { MessageScan } from "./MessageScan.ts"
 import {
   type Contended,
   decodeJson,
-  failing,
   makeEntries,
   makeValuesOf,
   repeated,
@@ -274,81 +273,68 @@ export const makeMessages = Effect.fnUntraced(function* (keys: Keys, parts: Part
   const unprocessed = yield* makeUnprocessed(keys, parts)
   const loadMessages = yield* makeLoadMessages(keys, parts)
   return {
-    unprocessedMessages: (shardIds, now, options) =>
+    unprocessedMessages: (...[shardIds, now, options]: Parameters<typeof unprocessed>) =>
       Effect.acquireUseRelease(
         Effect.sync(() => claims.beginLook(now)),
-        () => failing(repeated(unprocessed(shardIds, now, options))),
+        () => repeated(unprocessed(shardIds, now, options)),
         () => Effect.sync(() => claims.endLook())
       ),
-    unprocessedMessagesById: (messageIds, now) =>
-      failing(
-        Effect.gen(function* () {
-          const pendingRequests = yield* Effect.forEach(
-            messageIds.map(String),
-            Effect.fnUntraced(function* (id) {
-              const request = yield* requestOf(id)
-              if (request === undefined || (request.deliverAt ?? 0) > now) return []
-              const key = yield* pendingKeyOf(request)
-              const pending = yield* get(key)
-              return pending === undefined
-                ? []
-                : [
-                    {
-                      id,
-                      key,
-                      pending: decodeJson<Pending>(pending),
-                      createRevision: pending.createRevision
-                    }
-                  ]
-            }),
-            { concurrency }
-          )
-          const messages = yield* loadMessages(pendingRequests.flat())
-          return messages.map(({ envelope, lastSentReply }) => ({ envelope, lastSentReply }))
-        })
+    unprocessedMessagesById: Effect.fnUntraced(function* (
+      messageIds: ReadonlyArray<Snowflake.Snowflake>,
+      now: number
+    ) {
+      const pendingRequests = yield* Effect.forEach(
+        messageIds.map(String),
+        Effect.fnUntraced(function* (id) {
+          const request = yield* requestOf(id)
+          if (request === undefined || (request.deliverAt ?? 0) > now) return []
+          const key = yield* pendingKeyOf(request)
+          const pending = yield* get(key)
+          return pending === undefined
+            ? []
+            : [
+                {
+                  id,
+                  key,
+                  pending: decodeJson<Pending>(pending),
+                  createRevision: pending.createRevision
+                }
+              ]
+        }),
+        { concurrency }
       )
-  } satisfies Partial<Encoded>
+      const messages = yield* loadMessages(pendingRequests.flat())
+      return messages.map(({ envelope, lastSentReply }) => ({ envelope, lastSentReply }))
+    })
+  }
 })
 
-export const makeAnswers = Effect.fnUntraced(function* (keys: Keys, { replies }: Parts) {
-  const { get } = yield* Writes.make
-  return {
-    repliesFor: (requestIds) => failing(repeated(replies.allOf(requestIds, true))),
-    repliesForUnfiltered: (requestIds) => failing(repeated(replies.allOf(requestIds, false))),
-    requestIdForPrimaryKey: (primaryKey) =>
-      failing(
-        Effect.map(get(keys.primary(primaryKey)), (entry) =>
-          Option.map(Option.fromUndefinedOr(entry), ({ value }) =>
-            Snowflake.Snowflake(textOf(value))
-          )
-        )
-      )
-  } satisfies Partial<Encoded>
-})
+export const makeRequestIdOf = (keys: Keys) =>
+  Effect.map(Writes.make, ({ get }) =>
+    Effect.fnUntraced(function* (primaryKey: string) {
+      const entry = Option.fromUndefinedOr(yield* get(keys.primary(primaryKey)))
+      return Option.map(entry, ({ value }) => Snowflake.Snowflake(textOf(value)))
+    })
+  )
 
 /** Reads the requests that were sent to an entity. Only newer versions of `effect` call this method. */
 export const makeOfAddress = Effect.fnUntraced(function* (keys: Keys) {
   const entries = yield* makeEntries
   const valuesOf = yield* makeValuesOf
-  return {
-    requestsForAddress: ({
-      address,
-      tag
-    }: {
-      readonly address: EntityAddress
-      readonly tag: string
-    }) =>
-      failing(
-        Effect.gen(function* () {
-          const index = yield* entries({ _tag: "Prefix", prefix: keys.allOfEntity(address) })
-          const ids = MessageRecords.sortById(index.entries)
-            .filter(({ value }) => textOf(value) === tag)
-            .map(({ key }) => MessageRecords.idIn(key))
-          const requests = yield* valuesOf(ids.map(keys.request), index.revision)
-          return requests.flatMap((request) =>
-            request === undefined ? [] : [decodeJson<Request>(request).envelope]
-          )
-        })
-      )
-  }
+  return Effect.fnUntraced(function* ({
+    address,
+    tag
+  }: {
+    readonly address: EntityAddress
+    readonly tag: string
+  }) {
+    const index = yield* entries({ _tag: "Prefix", prefix: keys.allOfEntity(address) })
+    const ids = MessageRecords.sortById(index.entries)
+      .filter(({ value }) => textOf(value) === tag)
+      .map(({ key }) => MessageRecords.idIn(key))
+    const requests = yield* valuesOf(ids.map(keys.request), index.revision)
+    return requests.flatMap((request) =>
+      request === undefined ? [] : [decodeJson<Request>(request).envelope]
+    )
+  })
 })

@@ -20,7 +20,6 @@ import {
   Contended,
   decodeJson,
   exists,
-  failing,
   makeEntries,
   putJson,
   putText,
@@ -149,35 +148,30 @@ export const makeReopening = Effect.fnUntraced(function* (keys: Keys, parts: Par
   const { claims, replies, requestOf } = parts
   const pendingKeyOf = yield* makePendingKeyOf(keys)
   const { removingReplies: prepareReplyRemoval } = yield* makeReplyRemoval(keys)
-  return {
-    clearReplies: (requestId, options) =>
-      failing(
-        untilDone(
-          Effect.gen(function* () {
-            const id = String(requestId)
-            const request = yield* requestOf(id)
-            if (request === undefined) return { done: undefined }
-            const storedExits = yield* replies.exitsOf(id)
-            const [exit] = storedExits.exits
-            const lastChunkEntry = exit ? undefined : yield* get(keys.lastChunk(id))
-            const lastId = exit
-              ? decodeJson<Exit>(exit).id
-              : lastChunkEntry && textOf(lastChunkEntry.value)
-            const expectedId = options?.expectedReplyId
-            if (expectedId !== undefined && lastId !== String(expectedId))
-              return { done: undefined }
-            const operations = [
-              ...(yield* prepareReplyRemoval(request, storedExits)),
-              putJson(yield* pendingKeyOf(request), MessageRecords.pendingOf(request))
-            ]
-            const compares = [exists(keys.request(id)), ...storedExits.compares]
-            if (!(yield* write({ compares, operations }))) return undefined
-            claims.reopen(id)
-            return { done: undefined }
-          })
-        )
-      )
-  } satisfies Partial<Encoded>
+  return (...[requestId, options]: Parameters<Encoded["clearReplies"]>) =>
+    untilDone(
+      Effect.gen(function* () {
+        const id = String(requestId)
+        const request = yield* requestOf(id)
+        if (request === undefined) return { done: undefined }
+        const storedExits = yield* replies.exitsOf(id)
+        const [exit] = storedExits.exits
+        const lastChunkEntry = exit ? undefined : yield* get(keys.lastChunk(id))
+        const lastId = exit
+          ? decodeJson<Exit>(exit).id
+          : lastChunkEntry && textOf(lastChunkEntry.value)
+        const expectedId = options?.expectedReplyId
+        if (expectedId !== undefined && lastId !== String(expectedId)) return { done: undefined }
+        const operations = [
+          ...(yield* prepareReplyRemoval(request, storedExits)),
+          putJson(yield* pendingKeyOf(request), MessageRecords.pendingOf(request))
+        ]
+        const compares = [exists(keys.request(id)), ...storedExits.compares]
+        if (!(yield* write({ compares, operations }))) return undefined
+        claims.reopen(id)
+        return { done: undefined }
+      })
+    )
 })
 
 /** Extracts the reply's timestamp from a {@link Keys.done} key. */
@@ -230,22 +224,15 @@ export const makeRemovals = Effect.fnUntraced(function* (keys: Keys, parts: Part
   const store = yield* KvStore
   const removeRequest = yield* makeRemoveRequest(keys, parts)
   return {
-    clearAddress: (address: EntityAddress) =>
-      failing(
-        Effect.gen(function* () {
-          const prefix = keys.allOfEntity(address)
-          const index = yield* entries({ _tag: "Prefix", prefix }, { keysOnly: true })
-          yield* Effect.forEach(
-            index.entries,
-            ({ key }) => removeRequest(MessageRecords.idIn(key)),
-            {
-              concurrency: removalsAtOnce,
-              discard: true
-            }
-          )
-        })
-      ),
-    deleteProcessed: ({
+    clearAddress: Effect.fnUntraced(function* (address: EntityAddress) {
+      const prefix = keys.allOfEntity(address)
+      const index = yield* entries({ _tag: "Prefix", prefix }, { keysOnly: true })
+      yield* Effect.forEach(index.entries, ({ key }) => removeRequest(MessageRecords.idIn(key)), {
+        concurrency: removalsAtOnce,
+        discard: true
+      })
+    }),
+    deleteProcessed: Effect.fnUntraced(function* ({
       completedBefore,
       entityType,
       limit
@@ -253,23 +240,20 @@ export const makeRemovals = Effect.fnUntraced(function* (keys: Keys, parts: Part
       readonly completedBefore: number
       readonly entityType: string
       readonly limit: number
-    }) =>
-      failing(
-        Effect.gen(function* () {
-          const prefix = keys.allDone(entityType)
-          const pageLimit = Math.min(Math.floor(limit), Limits.rangeEntriesMax)
-          if (pageLimit < 1) return 0
-          const span = { _tag: "Prefix", prefix } as const
-          const index = yield* store.range({ span, limit: pageLimit, keysOnly: true })
-          const oldEntries = index.entries.filter(({ key }) => repliedAt(key) < completedBefore)
-          const outcomes = yield* Effect.forEach(
-            oldEntries,
-            ({ key }) => removeRequest(MessageRecords.idIn(key), key),
-            { concurrency: removalsAtOnce }
-          )
-          return outcomes.filter((isRemoved) => isRemoved).length
-        })
+    }) {
+      const prefix = keys.allDone(entityType)
+      const pageLimit = Math.min(Math.floor(limit), Limits.rangeEntriesMax)
+      if (pageLimit < 1) return 0
+      const span = { _tag: "Prefix", prefix } as const
+      const index = yield* store.range({ span, limit: pageLimit, keysOnly: true })
+      const oldEntries = index.entries.filter(({ key }) => repliedAt(key) < completedBefore)
+      const outcomes = yield* Effect.forEach(
+        oldEntries,
+        ({ key }) => removeRequest(MessageRecords.idIn(key), key),
+        { concurrency: removalsAtOnce }
       )
+      return outcomes.filter((isRemoved) => isRemoved).length
+    })
   }
 })
 

@@ -1,5 +1,6 @@
 /** Shared helpers for the storage layers of an Effect cluster: encodings, reads, retries and errors. */
 import { createHash } from "node:crypto"
+import * as Arr from "effect/Array"
 import { PersistenceError } from "effect/cluster/ClusterError"
 import * as Effect from "effect/Effect"
 import * as Schedule from "effect/Schedule"
@@ -56,12 +57,8 @@ export const makeEntries = Effect.map(KvStore, (store) =>
 )
 
 /** Splits a list into batches of at most `Limits.transactionOperationsMax` items. */
-export const inLots = <A>(items: ReadonlyArray<A>): ReadonlyArray<ReadonlyArray<A>> => {
-  const batchSize = Limits.transactionOperationsMax
-  return Array.from({ length: Math.ceil(items.length / batchSize) }, (_, at) =>
-    items.slice(at * batchSize, (at + 1) * batchSize)
-  )
-}
+export const inLots = <A>(items: ReadonlyArray<A>): ReadonlyArray<ReadonlyArray<A>> =>
+  Arr.chunksOf(items, Limits.transactionOperationsMax)
 
 /** Reads the values of many keys, in order, with as few requests as possible. */
 export const makeValuesOf = Effect.map(KvStore, (store) => {

@@ -19,7 +19,7 @@ import type { Options } from "./EncodedStorage.ts"
 import * as EncodedStorage from "./EncodedStorage.ts"
 import * as MessageReplies from "./MessageReplies.ts"
 import * as MessageRequests from "./MessageRequests.ts"
-import { failing, repeated, TooLarge } from "./Records.ts"
+import { repeated, TooLarge } from "./Records.ts"
 
 export type { Options }
 
@@ -58,10 +58,9 @@ const make = Effect.fnUntraced(function* (options: Options) {
         return mustStop ? Effect.andThen(deliver, Effect.interrupt) : deliver
       }),
     requestIdForPrimaryKey: (target) =>
-      run(
-        "find a request",
-        failing(repeated(find(target, Envelope.primaryKeyByAddress(target))))
-      ).pipe(Effect.map(({ id }) => Option.map(Option.fromUndefinedOr(id), Snowflake.Snowflake)))
+      run("find a request", repeated(find(target, Envelope.primaryKeyByAddress(target)))).pipe(
+        Effect.map(({ id }) => Option.map(Option.fromUndefinedOr(id), Snowflake.Snowflake))
+      )
   })
 })
 
