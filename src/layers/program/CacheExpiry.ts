@@ -136,12 +136,7 @@ const removeAround = Effect.fnUntraced(function* (prefix: Uint8Array, key: Uint8
 const makeSweep = Effect.map(KvStore, (store) => {
   const removeUnchanged = (entries: ReadonlyArray<KeyedValue>) =>
     store.txn({
-      compares: entries.map(({ key, revision }) => ({
-        _tag: "Revision",
-        key,
-        operator: "equal",
-        revision
-      })),
+      compares: entries.map(RecordSweep.unchanged),
       onSuccess: entries.map(({ key }) => ({ _tag: "Delete", key })),
       onFailure: []
     })

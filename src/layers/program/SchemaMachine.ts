@@ -173,20 +173,14 @@ function makeOutcomes<A, Refusal>(
   refusal: SchemaBytes.StorableSchema<Refusal> | undefined,
   format: string
 ): Outcomes<A, Refusal> {
-  if (refusal === undefined) {
-    const { decode, encode } = SchemaBytes.make(schema, format)
-    return {
-      encode: (outcome) => encode(outcome as A),
-      decode: (bytes) => Result.map(decode(bytes), (value) => Result.succeed(value))
-    }
-  }
-  const isRefusal = Schema.is(refusal)
-  const { decode, encode } = SchemaBytes.make<A | Refusal>(Schema.Union([refusal, schema]), format)
+  const isRefusal = refusal && Schema.is(refusal)
+  const either = refusal === undefined ? schema : Schema.Union([refusal, schema])
+  const { decode, encode } = SchemaBytes.make<A | Refusal>(either, format)
   return {
     encode,
     decode: (bytes) =>
       Result.map(decode(bytes), (outcome) =>
-        isRefusal(outcome) ? Result.fail(outcome) : Result.succeed(outcome as A)
+        isRefusal?.(outcome) ? Result.fail(outcome) : Result.succeed(outcome as A)
       )
   }
 }

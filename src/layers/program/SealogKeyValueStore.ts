@@ -80,7 +80,11 @@ const textOf = (bytes: Bytes) => Effect.fromResult(Text.decode(bytes, "text"))
 function makeStore(store: Store, prefix: string): KeyValueStore.KeyValueStore {
   const keys = KeyText.make(prefix)
   const keyOf = (key: string) => Effect.suspend(() => Effect.fromResult(keys.encode(key)))
-  const getEntry = (key: string) => Effect.flatMap(keyOf(key), (bytes) => store.get(bytes))
+  const withKey = <A>(method: string, key: string, use: (key: Bytes) => Effect.Effect<A, Error>) =>
+    withStoreError(method)(Effect.flatMap(keyOf(key), use))
+  const stored = (key: Bytes) => Effect.map(store.get(key), (entry) => entry?.value)
+  const storedText = (key: Bytes) =>
+    Effect.flatMap(stored(key), (value) => (value ? textOf(value) : Effect.undefined))
   const removeAll = (keyPrefix: Bytes) =>
     Effect.asVoid(KvRanges.remove(store, { _tag: "Prefix", prefix: keyPrefix }))
   const span = { _tag: "Prefix", prefix: keys.prefix } as const
@@ -91,46 +95,22 @@ function makeStore(store: Store, prefix: string): KeyValueStore.KeyValueStore {
     )
 
   return KeyValueStore.make({
-    get: (key) =>
-      getEntry(key).pipe(
-        Effect.flatMap((entry) => (entry === undefined ? Effect.undefined : textOf(entry.value))),
-        withStoreError("get")
-      ),
-    getUint8Array: (key) =>
-      getEntry(key).pipe(
-        Effect.map((entry) => entry?.value),
-        withStoreError("getUint8Array")
-      ),
-    has: (key) =>
-      getEntry(key).pipe(
-        Effect.map((entry) => entry !== undefined),
-        withStoreError("has")
-      ),
+    get: (key) => withKey("get", key, storedText),
+    getUint8Array: (key) => withKey("getUint8Array", key, stored),
+    has: (key) => withKey("has", key, (bytes) => Effect.map(stored(bytes), Boolean)),
     set: (key, value) =>
       Effect.all([keyOf(key), encodeValue(value)]).pipe(
         Effect.flatMap(([bytes, valueBytes]) => store.put(bytes, valueBytes)),
         Effect.asVoid,
         withStoreError("set")
       ),
-    remove: (key) =>
-      keyOf(key).pipe(
-        Effect.flatMap((bytes) => store.delete(bytes)),
-        Effect.asVoid,
-        withStoreError("remove")
-      ),
+    remove: (key) => withKey("remove", key, (bytes) => Effect.asVoid(store.delete(bytes))),
     modify: (key, change) =>
-      keyOf(key).pipe(
-        Effect.flatMap((bytes) => modify(store, bytes, textOf, change)),
-        withStoreError("modify")
-      ),
+      withKey("modify", key, (bytes) => modify(store, bytes, textOf, change)),
     modifyUint8Array: (key, change) =>
-      keyOf(key).pipe(
-        Effect.flatMap((bytes) => modify(store, bytes, Effect.succeed, change)),
-        withStoreError("modifyUint8Array")
-      ),
+      withKey("modifyUint8Array", key, (bytes) => modify(store, bytes, Effect.succeed, change)),
     clear: withStoreError("clear")(removeAll(keys.prefix)),
-    clearPrefix: (keyPrefix) =>
-      keyOf(keyPrefix).pipe(Effect.flatMap(removeAll), withStoreError("clearPrefix")),
+    clearPrefix: (keyPrefix) => withKey("clearPrefix", keyPrefix, removeAll),
     size: withStoreError("size")(Stream.runCount(listKeys(Limits.rangeEntriesMax))),
     isEmpty: withStoreError("isEmpty")(Effect.map(Stream.runHead(listKeys(1)), Option.isNone)),
     keys: Stream.runCollect(listKeys(Limits.rangeEntriesMax)).pipe(

@@ -18,6 +18,7 @@ import type { KvStore } from "../../services/requests/KvStore.ts"
 import * as OptionArguments from "../decorators/OptionArguments.ts"
 import * as ExpiringRecords from "./ExpiringRecords.ts"
 import * as RateLimitSteps from "./RateLimitSteps.ts"
+import type { StorableSchema } from "./SchemaBytes.ts"
 
 /** Says where the limits are stored, and how long a call waits for the cluster. */
 export interface Options {
@@ -38,19 +39,11 @@ export const layer = (
   Layer.fresh(Layer.effect(RateLimiter.RateLimiterStore, make(OptionArguments.ofLayer(options))))
 
 const make = Effect.fnUntraced(function* ({ prefix = "rate-limiter/", timeout }: Options) {
-  const under = (name: string) => ({ prefix: `${prefix}${name}/`, timeout })
-  const updateWindow = yield* ExpiringRecords.make({
-    ...under("window"),
-    schema: RateLimitSteps.Window
-  })
-  const updateBucket = yield* ExpiringRecords.make({
-    ...under("bucket"),
-    schema: RateLimitSteps.Bucket
-  })
-  const updatePace = yield* ExpiringRecords.make({
-    ...under("adaptive"),
-    schema: RateLimitSteps.Pace
-  })
+  const under = <S extends ExpiringRecords.Expiring>(name: string, schema: StorableSchema<S>) =>
+    ExpiringRecords.make({ prefix: `${prefix}${name}/`, schema, timeout })
+  const updateWindow = yield* under("window", RateLimitSteps.Window)
+  const updateBucket = yield* under("bucket", RateLimitSteps.Bucket)
+  const updatePace = yield* under("adaptive", RateLimitSteps.Pace)
 
   return RateLimiter.RateLimiterStore.of({
     fixedWindow: (call) =>
