@@ -6,7 +6,7 @@
  * delays or fails a start-up, a write or a shutdown.
  * Proof: `test/layers/storage/Ballast.test.ts`, `test/e2e/FullDisk.test.ts`.
  */
-import { type FileHandle, open } from "node:fs/promises"
+import { open } from "node:fs/promises"
 import { join } from "node:path"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
@@ -46,7 +46,7 @@ const fill = Effect.fnUntraced(
           for (let rest = bytes - size; rest > 0; rest -= chunkBytes) {
             const part = chunk.subarray(0, Math.min(rest, chunkBytes))
             if (space.freeBytes() - part.length < freeBytesMin) return
-            yield* Effect.tryPromise(() => append(file, part))
+            yield* Effect.tryPromise(() => file.appendFile(part))
           }
           yield* Effect.tryPromise(() => file.sync())
         }),
@@ -55,9 +55,3 @@ const fill = Effect.fnUntraced(
   },
   Effect.catch((error) => Effect.logWarning("the ballast file could not be created", error.cause))
 )
-
-async function append(file: FileHandle, bytes: Uint8Array): Promise<void> {
-  for (let at = 0; at < bytes.length; ) {
-    at += (await file.write(bytes, at)).bytesWritten
-  }
-}

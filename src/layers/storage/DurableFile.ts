@@ -5,22 +5,17 @@
  * Proof: `test/layers/storage/NodeIdentityFile.test.ts`,
  * `test/layers/storage/PeerKeysFile.test.ts`, `test/e2e/DurableFiles.test.ts`.
  */
-import { closeSync, fsyncSync, openSync, renameSync, writeFileSync } from "node:fs"
+import { fsyncSync, renameSync, writeFileSync } from "node:fs"
 import { dirname } from "node:path"
 import * as LmdbFile from "./LmdbFile.ts"
-
-const ownerOnly = 0o600
 
 /** Writes and syncs a temporary file, then renames it. Returns when the rename is durable too. */
 export function replace(path: string, content: Uint8Array): void {
   const unfinished = `${path}.unfinished`
-  const file = openSync(unfinished, "w", ownerOnly)
-  try {
+  LmdbFile.withFile(unfinished, "w", (file) => {
     writeFileSync(file, content)
     fsyncSync(file)
-  } finally {
-    closeSync(file)
-  }
+  })
   renameSync(unfinished, path)
   LmdbFile.syncDirectory(dirname(path))
 }

@@ -6,7 +6,7 @@
  * before the environments are opened.
  * Proof: `test/layers/storage/FileSystemGuard.test.ts`, `test/e2e/StartUpGuards.test.ts`.
  */
-import { closeSync, fsyncSync, openSync, rmSync, statfsSync, writeSync } from "node:fs"
+import { fsyncSync, rmSync, statfsSync, writeSync } from "node:fs"
 import { join } from "node:path"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
@@ -50,15 +50,12 @@ const probeName = "PROBE"
 
 const probe = Effect.fnUntraced(function* (directory: string) {
   const path = join(directory, probeName)
-  yield* attempt(directory, "write and sync a file", () => {
-    const file = openSync(path, "w", 0o600)
-    try {
+  yield* attempt(directory, "write and sync a file", () =>
+    LmdbFile.withFile(path, "w", (file) => {
       writeSync(file, "durable?")
       fsyncSync(file)
-    } finally {
-      closeSync(file)
-    }
-  })
+    })
+  )
   yield* attempt(directory, "sync a directory", () => {
     rmSync(path)
     LmdbFile.syncDirectory(directory)

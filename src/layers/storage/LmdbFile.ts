@@ -127,10 +127,13 @@ export const damaged = (file: string, reason: string): FileDamaged =>
   new FileDamaged(`${file} is damaged (${reason})`, damageAdvice)
 
 /** Syncs a directory. LMDB flushes its own file, but not the directory entries that lead to the file. */
-export function syncDirectory(path: string): void {
-  const descriptor = openSync(path, "r")
+export const syncDirectory = (path: string): void => withFile(path, "r", fsyncSync)
+
+/** Opens a file for the time of `use`. A new file is owner-only. */
+export function withFile<A>(path: string, flags: string, use: (descriptor: number) => A): A {
+  const descriptor = openSync(path, flags, 0o600)
   try {
-    fsyncSync(descriptor)
+    return use(descriptor)
   } finally {
     closeSync(descriptor)
   }

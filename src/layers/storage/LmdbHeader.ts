@@ -5,9 +5,9 @@
  * or report that it is out of memory. Damaged records are detected separately, by their checksums.
  * Proof: `test/layers/storage/LmdbHeader.test.ts`.
  */
-import { closeSync, existsSync, openSync, readSync, statSync, writeSync } from "node:fs"
+import { existsSync, readSync, statSync, writeSync } from "node:fs"
 import * as Limits from "../../domain/Limits.ts"
-import * as LmdbFile from "./LmdbFile.ts"
+import { damaged, withFile } from "./LmdbFile.ts"
 
 /** How many bytes to read from each of the first two pages: the page header, and LMDB's meta record. */
 const headerBytes = 160
@@ -28,7 +28,7 @@ const pageBytesMax = 65536
  */
 export function check(path: string, environment: "log" | "state"): void {
   const problem = withFile(path, "r", (descriptor) => problemOf(descriptor, environment === "log"))
-  if (problem !== undefined) throw LmdbFile.damaged(path, problem)
+  if (problem !== undefined) throw damaged(path, problem)
 }
 
 /** Returns the headers that LMDB could use, the newest first. */
@@ -74,15 +74,6 @@ export const forgetFreePages = (path: string): void =>
       writeSync(descriptor, header, 0, headerBytes, at)
     }
   })
-
-function withFile<A>(path: string, flags: string, use: (descriptor: number) => A): A {
-  const descriptor = openSync(path, flags)
-  try {
-    return use(descriptor)
-  } finally {
-    closeSync(descriptor)
-  }
-}
 
 function problemOf(descriptor: number, isLog: boolean): string | undefined {
   const first = headerAt(descriptor, 0)
