@@ -5,6 +5,7 @@
  * what failed. Proof: `test/layers/storage/LmdbFailure.test.ts` (a disk that refuses writes), and
  * `test/e2e/SyncFailure.test.ts` (a disk that fails a sync).
  */
+import * as Effect from "effect/Effect"
 import * as Predicate from "effect/Predicate"
 import type { Database, RootDatabase } from "lmdb"
 
@@ -21,6 +22,17 @@ export async function causeOf(error: unknown): Promise<unknown> {
   const fallback = new Promise<unknown>((resolve) => setImmediate(resolve, error))
   return Promise.race([lmdbError, fallback])
 }
+
+/** Issues the writes of one commit, and waits for them. Fails with the underlying cause. */
+export const awaitCommit = (issue: () => Promise<unknown>): Effect.Effect<void, unknown> =>
+  Effect.callback((resume) => {
+    const onError = (error: unknown) => causeOf(error).then((cause) => resume(Effect.fail(cause)))
+    try {
+      issue().then(() => resume(Effect.void), onError)
+    } catch (error) {
+      onError(error)
+    }
+  })
 
 /**
  * Prevents an unhandled rejection if the current commit fails. Call this after issuing a batch of writes.

@@ -5,17 +5,13 @@
  * Proof: `test/layers/cleanup/Rewriter.test.ts`.
  */
 import { createHash } from "node:crypto"
-import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import type { NodeName } from "../../domain/Ids.ts"
 import * as NodeKey from "../../domain/peer/NodeKey.ts"
 import { NodeIdentity } from "../../services/storage/NodeIdentity.ts"
 
 export const layer = ({ nodeName }: { readonly nodeName: NodeName }): Layer.Layer<NodeIdentity> =>
-  Layer.effect(
-    NodeIdentity,
-    Effect.sync(() => {
-      const privateKey = NodeKey.ofSeed(createHash("sha256").update(nodeName).digest())
-      return { privateKey, pin: NodeKey.pinOf(privateKey) }
-    })
-  )
+  Layer.sync(NodeIdentity, () => {
+    const privateKey = NodeKey.ofSeed(createHash("sha256").update(nodeName).digest())
+    return { privateKey, pin: NodeKey.pinOf(privateKey) }
+  })

@@ -51,14 +51,10 @@ export class StagedRows {
   private writing: Promise<StateWriteFailure | undefined> = Promise.resolve(undefined)
   /** When LMDB received the write in progress. */
   private sentAtMillis: number | undefined = undefined
-  private state: "open" | "complete" = "open"
+  isComplete = false
 
   constructor(options: Options) {
     this.options = options
-  }
-
-  get isComplete(): boolean {
-    return this.state === "complete"
   }
 
   /** How long the write in progress has waited for the disk, or 0. */
@@ -68,7 +64,7 @@ export class StagedRows {
 
   write(rows: ReadonlyArray<StagedRow>): Effect.Effect<void, SpaceLow | StateWriteFailure> {
     return Effect.suspend(() => {
-      invariant(this.state === "open", "nothing is added to a complete state")
+      invariant(!this.isComplete, "nothing is added to a complete state")
       const changes = changesOf(rows)
       this.options.environment.file.observeCopied(changes)
       this.batch.add(changes)
@@ -83,7 +79,7 @@ export class StagedRows {
       Effect.andThen(this.awaitWrite),
       Effect.andThen(
         Effect.sync(() => {
-          this.state = "complete"
+          this.isComplete = true
         })
       )
     )

@@ -84,14 +84,9 @@ export class WriteBehind {
   /** When LMDB received the write in progress. */
   private sentAtMillis: number | undefined = undefined
   private waiting = new Changes()
-  private readonly nowMillis: () => number
-  private readonly rowCountOf: Target["rowCountOf"]
-  private readonly onSurplusRows: () => void
-  private readonly databases: Databases
+  private readonly target: Target
+  private readonly options: Options
   private readonly file: StateFile
-  private readonly waitingBytesMax: number
-  private readonly shortage: FreeSpace["Service"]["shortage"]
-  private readonly broken: Deferred.Deferred<never, StateWriteFailure>
   private failure: StateWriteFailure | undefined = undefined
   private timer: NodeJS.Timeout | undefined = undefined
   /** Whether the waiting changes must be written as soon as possible. */
@@ -103,17 +98,10 @@ export class WriteBehind {
   private listeners: Array<() => void> = []
 
   constructor(target: Target, options: Options) {
-    const { broken, nowMillis, onSurplusRows, shortage, waitingBytesMax } = options
-    const { databases, file } = target
-    this.rowCountOf = (table) => target.rowCountOf(table)
-    this.onSurplusRows = onSurplusRows
-    this.nowMillis = nowMillis
-    this.databases = databases
-    this.file = file
-    this.broken = broken
-    this.waitingBytesMax = waitingBytesMax ?? Limits.stateWaitingBytesMax
-    this.shortage = shortage ?? (() => undefined)
-    this.durable = file.reader
+    this.target = target
+    this.options = options
+    this.file = target.file
+    this.durable = target.file.reader
     this.reader = readerOver(this.durable, () => this.pending())
   }
 
@@ -124,7 +112,7 @@ export class WriteBehind {
 
   /** How long the write in progress has waited for the disk, or 0. */
   get waitMillis(): number {
-    return this.sentAtMillis === undefined ? 0 : this.nowMillis() - this.sentAtMillis
+    return this.sentAtMillis === undefined ? 0 : this.options.nowMillis() - this.sentAtMillis
   }
 
   assertWhole(): void {
@@ -168,7 +156,7 @@ export class WriteBehind {
   get room(): Effect.Effect<void, StateWriteFailure> {
     return this.waitUntil(
       () =>
-        this.waiting.bytes < this.waitingBytesMax &&
+        this.waiting.bytes < (this.options.waitingBytesMax ?? Limits.stateWaitingBytesMax) &&
         this.waiting.count < Limits.stateWaitingCountMax
     )
   }
@@ -220,13 +208,13 @@ export class WriteBehind {
     this.factor = randomFactor()
     this.waiting = new Changes()
     this.writing = changes
-    const tooFull = this.shortage(changes.bytes)
+    const tooFull = this.options.shortage?.(changes.bytes)
     if (tooFull !== undefined) return this.fail(tooFull)
     try {
       this.writingRows = this.file.rowsFor(changes)
       this.rowCountsMax = [...this.file.growth].map(([table, count]) => [
         table,
-        (this.rowCountOf(table) ?? Number.POSITIVE_INFINITY) + count
+        (this.target.rowCountOf(table) ?? Number.POSITIVE_INFINITY) + count
       ])
     } catch (cause) {
       return this.fail(cause)
@@ -248,12 +236,12 @@ export class WriteBehind {
         // `value` is a lazy getter: reading it here encrypts the tree node.
         if (rows[at]!.table === "names" && rows[at]!.value !== undefined) sealedCount += 1
       }
-      promises = writeRows(this.databases, rows)
+      promises = writeRows(this.target.databases, rows)
     } catch (cause) {
       return this.fail(cause)
     }
-    observeLater(this.databases.applied)
-    this.sentAtMillis = this.nowMillis()
+    observeLater(this.target.databases.applied)
+    this.sentAtMillis = this.options.nowMillis()
     Promise.all(promises).then(
       () => this.onWritten(),
       (error) => causeOf(error).then((cause) => this.fail(cause))
@@ -276,9 +264,10 @@ export class WriteBehind {
 
   /** A surplus does not fail the write, because the last copy of a state and a recovery must go on. */
   private verifyRowCounts(): void {
-    if (this.rowCountsMax.every(([table, max]) => (this.rowCountOf(table) ?? 0) <= max)) return
+    if (this.rowCountsMax.every(([table, max]) => (this.target.rowCountOf(table) ?? 0) <= max))
+      return
     this.hasSurplusRows = true
-    this.onSurplusRows()
+    this.options.onSurplusRows()
   }
 
   /**
@@ -288,7 +277,7 @@ export class WriteBehind {
   private fail(cause: unknown): void {
     this.sentAtMillis = undefined
     this.failure ??= new StateWriteFailure({ operation: "commit", cause })
-    Deferred.doneUnsafe(this.broken, Exit.fail(this.failure))
+    Deferred.doneUnsafe(this.options.broken, Exit.fail(this.failure))
     this.notifyListeners()
   }
 
