@@ -33,7 +33,6 @@ const isNote = (name: string): boolean => name.startsWith("note/")
 /** Tracks the current location of a log. A new instance is created each time a directory is opened. */
 export class MovableLog {
   private readonly groupId: GroupId
-  private readonly oneAtATime = Semaphore.makeUnsafe(1).withPermits(1)
   private readonly whenMoved = Deferred.makeUnsafe<Destination>()
   private file: LogTables | undefined
   private destination: Destination | undefined
@@ -76,8 +75,7 @@ export class MovableLog {
   }
 
   /** Runs `work` while no commit is in progress. */
-  readonly betweenCommits = <A, E, R>(work: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> =>
-    this.oneAtATime(work)
+  readonly betweenCommits = Semaphore.makeUnsafe(1).withPermits(1)
 
   /** Switches to the database. All later commits go there. */
   leave(destination: Destination): void {

@@ -27,14 +27,11 @@ export function make(shared: Log): OpeningProgress {
       step = `replaying the entries after ${reading.after.index}, up to ${page.head.last.index}`
       return page
     })
-  const { outline: outlineAfter } = shared
-  const outline: Log["outline"] =
-    outlineAfter &&
-    ((after) =>
-      Effect.map(outlineAfter(after), (page) => {
-        step = `listing the entries after ${after.index}, up to ${page.head.last.index}`
-        return page
-      }))
+  const outline: Log["outline"] = (after) =>
+    Effect.map(shared.outline(after), (page) => {
+      step = `listing the entries after ${after.index}, up to ${page.head.last.index}`
+      return page
+    })
   const snapshot: Log["snapshot"] = Effect.map(shared.snapshot, (stored) => {
     if (stored === undefined) return undefined
     const total = stored.size === undefined ? "" : ` of ${Math.ceil(stored.size / mebibyte)}`

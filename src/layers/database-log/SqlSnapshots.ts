@@ -43,18 +43,7 @@ export const make = Effect.fnUntraced(function* (
     return rows
   })
 
-  /**
-   * Checks that the caller is still the leader. If the position `seen` is passed, also checks that the
-   * database has not lost the entry at that position. Returns the log's row.
-   */
-  const confirmLead = Effect.fnUntraced(function* (lead: Lead, seen?: Position.Position) {
-    const [row] = yield* ask("confirm leadership", statements.confirm, [log, seen?.index ?? 0])
-    const storedLog = Rows.storedOf(row)
-    const { last } = storedLog.head
-    const view = seen === undefined ? { head: storedLog.head, termThere: last.term } : storedLog
-    const refusal = Rules.refusalToLeader(log, view, { lead, seen: seen ?? last })
-    return refusal === undefined ? storedLog : yield* refusal
-  })
+  const confirmLead = makeConfirmLead(log, ask, statements)
 
   const leftovers = ask("find old pieces", statements.leftovers, [log])
 
@@ -129,6 +118,20 @@ export const make = Effect.fnUntraced(function* (
 
   return { leftoverPieces, saveSnapshot, snapshot: makeSnapshot(log, ask, statements), trim }
 })
+
+/**
+ * Checks that the caller is still the leader. If the position `seen` is passed, also checks that the
+ * database has not lost the entry at that position. Returns the log's row.
+ */
+export const makeConfirmLead = (log: string, ask: Ask, statements: Statements) =>
+  Effect.fnUntraced(function* (lead: Lead, seen?: Position.Position) {
+    const [row] = yield* ask("confirm leadership", statements.confirm, [log, seen?.index ?? 0])
+    const storedLog = Rows.storedOf(row)
+    const { last } = storedLog.head
+    const view = seen === undefined ? { head: storedLog.head, termThere: last.term } : storedLog
+    const refusal = Rules.refusalToLeader(log, view, { lead, seen: seen ?? last })
+    return refusal === undefined ? storedLog : yield* refusal
+  })
 
 const makeSnapshot = (log: string, ask: Ask, statements: Statements): Log["snapshot"] => {
   const readStoredLog = Effect.map(ask("read the head", statements.head, [log]), ([row]) =>
