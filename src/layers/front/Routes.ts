@@ -5,6 +5,7 @@
  * Proof: `test/layers/front/Forwarding.test.ts`, `test/layers/front/RetryPolicies.test.ts`.
  */
 import * as Effect from "effect/Effect"
+import * as Record from "effect/Record"
 import type { RpcClientError } from "effect/rpc/RpcClientError"
 import {
   type FailureOf,
@@ -69,15 +70,7 @@ export const make = Effect.gen(function* () {
   const patience = yield* RetryPolicies.make
   const unlessRemoved = yield* Forwarding.makeUnlessRemoved
   const millis = answerMillisMax(yield* NodeConfig)
-  const orAtLeader = {
-    write: yield* Forwarding.make(millis.write),
-    proposal: yield* Forwarding.make(millis.proposal),
-    change: yield* Forwarding.make(millis.change),
-    admission: yield* Forwarding.make(millis.admission),
-    cutover: yield* Forwarding.make(millis.cutover),
-    survey: yield* Forwarding.make(millis.survey),
-    audit: yield* Forwarding.make(millis.audit)
-  } as const satisfies Record<Takes, unknown>
+  const orAtLeader = yield* Effect.all(Record.map(millis, (bound) => Forwarding.make(bound)))
   const waits: Readonly<Record<Operation["waitsFor"], Wait>> = {
     nothing: (request) => request,
     election: patience.duringElection,
