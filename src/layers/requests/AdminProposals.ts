@@ -34,7 +34,8 @@ export const makeAdminister = Effect.gen(function* () {
     const onEvent = (event: ProposalEvent) => {
       settle()
       if (event._tag === "TermLeft") return
-      Deferred.doneUnsafe(answer, answerOf(event, proposalTimeoutMillis))
+      if (event._tag === "Applied") Deferred.doneUnsafe(answer, Effect.succeed(event.outcome))
+      else Deferred.doneUnsafe(answer, Effect.fail(failureOf(event, proposalTimeoutMillis)))
     }
     const intake = engine.intake()
     const refusal = intake._tag === "Shut" ? intake.reason : space.refusal()
@@ -68,18 +69,7 @@ export const makeAdminister = Effect.gen(function* () {
     )
 })
 
-type LastEvent = Exclude<ProposalEvent, { readonly _tag: "TermLeft" }>
-
-function answerOf(
-  event: LastEvent,
-  timeoutMillis: number
-): Effect.Effect<AppliedOutcome, ProposeFailure> {
-  return event._tag === "Applied"
-    ? Effect.succeed(event.outcome)
-    : Effect.fail(failureOf(event, timeoutMillis))
-}
-
-export type Unapplied = Exclude<LastEvent, { readonly _tag: "Applied" }>
+export type Unapplied = Exclude<ProposalEvent, { readonly _tag: "Applied" | "TermLeft" }>
 
 /**
  * Returns the error for a proposal that this node did not apply. `Covered` means that this node skipped the

@@ -48,11 +48,6 @@ export class SlowRequests {
     this.report = report
   }
 
-  /** Returns the current time, as the arrival time of a call. */
-  arrivalMillis(): number {
-    return MonotonicClock.nowMillisUnsafe(this.clock)
-  }
-
   /** Returns the timeline that all requests of a new batch share. */
   batched(batch: ReadonlyArray<Timed>): Timeline {
     const timeline = new Timeline()
@@ -84,7 +79,8 @@ export class SlowRequests {
     request.isAbandoned = true
   }
 
-  private nowMillis(): number {
+  /** Returns the current time, as the arrival time of a call. */
+  nowMillis(): number {
     return MonotonicClock.nowMillisUnsafe(this.clock)
   }
 

@@ -109,7 +109,7 @@ export const make = Effect.fnUntraced(function* (
       let queued: ReadonlyArray<AdmittedRequest | undefined> = []
       const wait = Effect.callback<ReadonlyArray<Answered>>((end) => {
         let remainingCount = all.length
-        const startedAt = slow.arrivalMillis()
+        const startedAt = slow.nowMillis()
         queued = all.map((submission, position) => {
           const resume = (answer: Answered) => {
             answers[position] = answer

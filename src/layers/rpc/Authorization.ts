@@ -98,25 +98,16 @@ const make = Effect.gen(function* () {
     // If a forwarded request is denied, only the member that forwarded it logs the denial. If a forwarded
     // administrative request is allowed, both nodes log it. Without this node's log line, an attacker who
     // stole a member's key could forward requests in any client's name and leave no trace.
-    if (isFromMember) {
-      const response = refusalFails(authorize(handler, incoming))
-      const reportedResponse = Operations.isReported(request)
-        ? withReport(
-            response,
-            incoming,
-            `${AccessPolicy.nameOf(access, caller)}, forwarded by a member`
-          )
-        : response
-      return Effect.provideService(reportedResponse, RequestCaller, caller)
-    }
     const response = refusalFails(authorize(handler, incoming), (refusal) => {
       // Clients ask for `AdminStatus` by themselves, to find the leader, so its denials are not logged.
-      if (request !== "AdminStatus")
+      if (!isFromMember && request !== "AdminStatus")
         logDenial(request, AccessPolicy.nameOf(access, caller), refusal)
     })
-    return Operations.isReported(request)
-      ? withReport(response, incoming, AccessPolicy.nameOf(access, caller))
+    const origin = isFromMember ? ", forwarded by a member" : ""
+    const reported = Operations.isReported(request)
+      ? withReport(response, incoming, AccessPolicy.nameOf(access, caller) + origin)
       : response
+    return isFromMember ? Effect.provideService(reported, RequestCaller, caller) : reported
   }
 
   return AuthMiddleware.of((work, { headers, payload, rpc }) =>
