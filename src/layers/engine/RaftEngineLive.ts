@@ -338,7 +338,7 @@ const reportOpened = Effect.fnUntraced(function* (raft: Raft) {
 })
 
 const haltOf = (cause: Cause.Cause<EngineFailure>, isLastCopy: boolean): Halt => {
-  const reason = messageOf(cause)
+  const reason = Snapshots.reasonOf(cause)
   const failure = Option.getOrUndefined(Cause.findErrorOption(cause))
   if (failure === undefined) return { error: "Bug", reason }
   const place = "index" in failure && failure.index !== 0 ? { index: failure.index } : {}
@@ -355,11 +355,6 @@ function stackOf(error: unknown): string | undefined {
     return reason === "machineThrew" && cause instanceof Error ? cause.stack : undefined
   }
   return error instanceof Error && !("_tag" in error) ? error.stack : undefined
-}
-
-const messageOf = (cause: Cause.Cause<EngineFailure>): string => {
-  const error = Cause.squash(cause)
-  return error instanceof Error ? error.message : String(error)
 }
 
 const makeCore = Effect.gen(function* () {

@@ -24,7 +24,6 @@ export interface Parts {
 export class Replay {
   private readonly parts: Parts
   private readonly latch = Latch.makeUnsafe(false)
-  private isOver = false
 
   constructor(parts: Parts) {
     this.parts = parts
@@ -36,9 +35,7 @@ export class Replay {
 
   /** Called when the engine starts, after each round, and when the loop ends. */
   progressed(): void {
-    if (this.isOver || !this.hasCaughtUp()) return
-    this.isOver = true
-    this.latch.openUnsafe()
+    if (!this.latch.isOpen() && this.hasCaughtUp()) this.latch.openUnsafe()
   }
 
   private hasCaughtUp(): boolean {

@@ -25,8 +25,7 @@ export const make = Effect.gen(function* () {
   const isStored = (yield* attempt(() => readNote(note))) !== undefined
   const isForgotten = isStored && (yield* ForgetsRollback)
   if (isForgotten) yield* writeNote(note, undefined)
-  let isTripped = isStored && !isForgotten
-  const tripped = Latch.makeUnsafe(isTripped)
+  const tripped = Latch.makeUnsafe(isStored && !isForgotten)
   const store = Effect.suspend(() => {
     report({ _tag: "LogRolledBack", detail: Readiness.rolledBack })
     return Effect.catch(writeNote(note, Buffer.of(1)), ({ message }) => Effect.logError(message))
@@ -35,9 +34,8 @@ export const make = Effect.gen(function* () {
     "rollback note",
     Effect.andThen(tripped.await, Effect.uninterruptible(store))
   )
-  const trip = () => {
-    isTripped = true
-    tripped.openUnsafe()
-  }
-  return { isTripped: () => isTripped, trip } satisfies RollbackGuard
+  return {
+    isTripped: () => tripped.isOpen(),
+    trip: () => void tripped.openUnsafe()
+  } satisfies RollbackGuard
 })

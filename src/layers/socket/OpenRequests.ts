@@ -35,22 +35,18 @@ export const make = (): OpenRequests => {
   const retirement = Latch.makeUnsafe(false)
   const drain = Latch.makeUnsafe(false)
   let count = 0
-  let isClosing = false
   const release = Effect.sync(() => {
     count -= 1
-    if (isClosing && count === 0) drain.openUnsafe()
+    if (retirement.isOpen() && count === 0) drain.openUnsafe()
   })
   return {
     track: (handler) =>
       Effect.suspend(() => {
-        if (isClosing) return Effect.andThen(drain.open, Effect.never)
+        if (retirement.isOpen()) return Effect.andThen(drain.open, Effect.never)
         count += 1
         return Effect.ensuring(handler, release)
       }),
-    retire: () => {
-      isClosing = true
-      retirement.openUnsafe()
-    },
+    retire: () => void retirement.openUnsafe(),
     ended: Effect.gen(function* () {
       yield* retirement.await
       if (count > 0) yield* Effect.timeoutOption(drain.await, answersMillisMax)
