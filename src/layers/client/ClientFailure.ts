@@ -19,7 +19,7 @@ type Unsent = EndpointUnreachable
 type Lost = ConnectionLost | RequestDied | WriteOutcomeUnknown
 type TransportFailure = Unsent | Lost
 
-interface Failure {
+export interface Failure {
   readonly _tag: string
 }
 

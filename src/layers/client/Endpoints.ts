@@ -34,6 +34,7 @@ import * as Dial from "../socket/Dial.ts"
 import * as LocalSocket from "../socket/LocalSocket.ts"
 import * as ClientTls from "../wire/ClientTls.ts"
 import * as Connection from "../wire/Connection.ts"
+import type { Failure } from "./ClientFailure.ts"
 import * as RetrySchedule from "./RetrySchedule.ts"
 import * as SpareConnection from "./SpareConnection.ts"
 
@@ -66,10 +67,6 @@ export interface CallOptions {
 
 /** The transport failures that any call can have. A call can also fail with an error from the node. */
 export type CallFailure = Connection.CallFailure
-
-interface Failure {
-  readonly _tag: string
-}
 
 /** Returns true if the failure is due to one node or to an election. Another node might then succeed. */
 export const isNodeFailure = (failure: Failure): boolean => {

@@ -8,15 +8,12 @@
  */
 import * as Effect from "effect/Effect"
 import * as FailureMeaning from "../../domain/api/FailureMeaning.ts"
+import type { Failure } from "./ClientFailure.ts"
 import * as RetrySchedule from "./RetrySchedule.ts"
 
 export interface Options {
   /** The time limit for retries. No new attempt starts past the limit, but a running attempt may finish. */
   readonly deadlineMillis?: number
-}
-
-interface Failure {
-  readonly _tag: string
 }
 
 /**

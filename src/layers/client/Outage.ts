@@ -8,13 +8,10 @@
  */
 import * as FailureMeaning from "../../domain/api/FailureMeaning.ts"
 import { NotLeader } from "../../domain/engine/Errors.ts"
+import type { Failure } from "./ClientFailure.ts"
 
 /** A shorter silence is not an outage. Without this minimum, a deadline of 0 would let no call be sent. */
 export const millisMin = 1_000
-
-interface Failure {
-  readonly _tag: string
-}
 
 interface Waiting {
   readonly startedAt: number
