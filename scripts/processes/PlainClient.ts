@@ -7,9 +7,11 @@ import * as Command from "../../src/domain/kv/Command.ts"
 import * as Txn from "../../src/domain/kv/Txn.ts"
 import type { SessionId } from "../../src/domain/log/Request.ts"
 import * as RpcClientSocket from "../../src/layers/client/RpcClientSocket.ts"
+import { unlessRefused } from "../../src/layers/decorators/WriteMethods.ts"
 import type { TxnOptions, WriteOptions } from "../../src/services/requests/KvStore.ts"
 
-const { bytesOf, unlessRefused } = RpcClientSocket
+const bytesOf = (text: string | Uint8Array) =>
+  typeof text === "string" ? new TextEncoder().encode(text) : text
 
 export type Client = RpcClientSocket.Client & ReturnType<typeof writesBy>
 
@@ -24,18 +26,18 @@ export const withWrites = (client: RpcClientSocket.Client): Client => ({
 const writesBy = ({ call }: RpcClientSocket.Client) => ({
   put: (keyText: string | Uint8Array, valueText: string | Uint8Array, write?: WriteOptions) => {
     const pair = { key: bytesOf(keyText), value: bytesOf(valueText) }
-    return unlessRefused(
-      Command.putRefusalOf(pair),
+    return unlessRefused(Command.putRefusalOf(pair), () =>
       call("KvPut", { ...pair, ...sessionOf(write) })
     )
   },
   delete: (keyText: string | Uint8Array, write?: WriteOptions) => {
     const key = bytesOf(keyText)
-    return unlessRefused(Txn.keyRefusalOf(key), call("KvDelete", { key, ...sessionOf(write) }))
+    return unlessRefused(Txn.keyRefusalOf(key), () =>
+      call("KvDelete", { key, ...sessionOf(write) })
+    )
   },
   txn: ({ session, ...txn }: TxnOptions & WriteOptions) =>
-    unlessRefused(
-      Command.txnRefusalOf({ _tag: "Txn", ...txn }),
+    unlessRefused(Command.txnRefusalOf({ _tag: "Txn", ...txn }), () =>
       call("KvTxn", { ...txn, ...sessionOf({ session }) })
     ),
   openSession: (sessionId: SessionId) => call("KvOpenSession", { sessionId }),
