@@ -149,10 +149,7 @@ export class PeerTable {
 
   /** Returns the pins of the configured peers, without newcomers. */
   pins(): ReadonlyArray<Pin> {
-    const configuredEntries = [...this.entries.values()].filter(
-      ({ newcomer }) => newcomer === undefined
-    )
-    return configuredEntries.flatMap(({ sender }) => sender.peer.pin ?? [])
+    return [...this.entries.keys()].flatMap((id) => this.rowOf(id)?.pin ?? [])
   }
 
   /** Returns the peers that have a pin. Only these peers can be asked about a newcomer. */
