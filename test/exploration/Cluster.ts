@@ -103,7 +103,7 @@ export class Cluster {
   replicate(leader: number, follower: number): void {
     let sent = this.act(leader, "heartbeat")!
     for (let trips = 0; trips < roundTripsMax; trips += 1) {
-      const request = addressedTo(follower, sent)
+      const request = this.pastEmptyProbe(addressedTo(follower, sent))
       const response = request && addressedTo(leader, this.deliver(request))
       if (response === undefined || this.holds(response)) return
       sent = this.deliver(response)
@@ -119,7 +119,7 @@ export class Cluster {
   delay(leader: number, follower: number): boolean {
     const heartbeat = addressedTo(follower, this.act(leader, "heartbeat")!)!
     const response = addressedTo(leader, this.deliver(heartbeat))
-    const append = response && addressedTo(follower, this.deliver(response))
+    const append = response && this.pastEmptyProbe(addressedTo(follower, this.deliver(response)))
     this.row[delayedAt] = append?.image ?? noPacket
     return this.hasDelayed
   }
@@ -149,6 +149,20 @@ export class Cluster {
     for (let id = 1; id <= 3; id += 1) {
       while (isFollowerBehind(this.node(id))) this.act(id, "apply")
     }
+  }
+
+  /**
+   * A leader repeats a lost probe without its entries. Exchanges such a probe, and returns the append that
+   * follows. Returns any other packet unchanged, and a probe whose acknowledgement could commit an entry.
+   */
+  private pastEmptyProbe(packet: Packet | undefined): Packet | undefined {
+    if (packet?.message._tag !== "Append") return packet
+    const { entries, from, previous, to } = packet.message
+    const { commit, log, term } = this.node(from).view
+    const canCommit = previous.index > commit && previous.term === term
+    if (entries.length > 0 || previous.index === log.length || canCommit) return packet
+    const response = addressedTo(from, this.deliver(packet))
+    return response && addressedTo(to, this.deliver(response))
   }
 
   /** Keeps an acknowledgement in flight instead of its sender's previous one. Returns false for the rest. */
