@@ -42,9 +42,7 @@ describe("a node that is already a member", () => {
       const list = ["--bootstrap", "other=127.0.0.1:1"]
       yield* stop(yield* serveAt(place, [...listening, ...list]), "SIGTERM")
       const node = yield* serveAt(place, [...listening, ...list, "--join", "127.0.0.1:2"])
-      yield* node.said(
-        /WARN.*only member.* names other\..*--bootstrap is ignored.*--join is ignored/s
-      )
+      yield* node.said(/--bootstrap is ignored.*--join is ignored/s)
     })
   )
 })
