@@ -210,8 +210,11 @@ describe("a service on PostgreSQL", () => {
     yield* rollBack
     for (const instance of running) expect((yield* instance.end).code).toBe(70)
     expect((yield* (yield* start(0, deployed)).end).code).toBe(70)
+    const { code, stderr } = yield* (yield* start(0, kek)).end
+    expect(code).toBe(70)
 
-    yield* stop(yield* holder(0, kek))
+    const [accept] = /--accept-loss [\d-]+/.exec(stderr)!
+    yield* stop(yield* holder(0, [...kek, ...accept.split(" ")]))
     const accepted = yield* holder(0, deployed)
     expect(yield* keys()).toEqual(["early"])
     yield* stop(accepted)
