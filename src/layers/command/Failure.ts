@@ -190,7 +190,7 @@ export const report = <A, E, R>(command: Effect.Effect<A, E, R>): Effect.Effect<
 function loadFailureOf(error: unknown): string | undefined {
   const { message } = jsonOf(error)
   if (/koffi/i.test(message))
-    return `the package koffi has no binary that loads on this system; install Sealog again on this system, with its optional dependencies (${message.split("\n")[0]})`
+    return `the package koffi has no binary that loads on this system; install Sealog again on this system (${message.split("\n")[0]})`
   const isMissing = message.startsWith("No native build was found")
   if (!isMissing && ErrorCode.of(error) !== "ERR_DLOPEN_FAILED") return undefined
   const cause = /GLIBC|CXXABI/.test(message)

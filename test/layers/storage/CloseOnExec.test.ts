@@ -1,5 +1,5 @@
 /** SPEC §8: a child process inherits none of a node's files, whenever the node has opened them. */
-import { execFileSync } from "node:child_process"
+import { execFileSync, spawnSync } from "node:child_process"
 import { closeSync, existsSync, openSync } from "node:fs"
 import { join } from "node:path"
 import { Worker } from "node:worker_threads"
@@ -89,3 +89,17 @@ it.live("a child holds no file that a worker thread has opened", () =>
     expect(inherited).toEqual([])
   })
 )
+
+// Version 3 of `koffi` syncs stderr at the exit, and hangs if that fails, as it does on a broken disk.
+it("a process that has loaded the addon exits even if its stderr cannot be synced", () => {
+  const pathOnly = 0o10000000
+  const stderr = openSync(import.meta.filename, pathOnly)
+  const module = join(import.meta.dirname, "../../../src/layers/storage/CloseOnExec.ts")
+  const { status } = spawnSync(process.execPath, ["--import", module, "-e", "process.exit(70)"], {
+    stdio: ["ignore", "ignore", stderr],
+    timeout: 30_000,
+    killSignal: "SIGKILL"
+  })
+  closeSync(stderr)
+  expect(status).toBe(70)
+})
