@@ -19,7 +19,7 @@ it("a program whose embedded node halts exits with 70 and names the entry, at ev
       })
       expect(status, `${openings}: ${stdout}`).toBe(70)
       expect(stdout).toMatch(/event: 'Halted'/)
-      expect(stdout).toMatch(/entry 3 of term 2 in group 0 cannot be applied \(machineThrew\)/)
+      expect(stdout).toMatch(/entry 14 of term 2 in group 0 cannot be applied \(machineThrew\)/)
       expect(stdout).toMatch(/TypeError: not a function\s+at .*apply/)
       expect(stdout).toContain("released\n")
     }
