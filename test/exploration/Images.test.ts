@@ -176,8 +176,9 @@ describe("a node that the state-space search restores from its serialized state"
   it("handles every input like a node that was never serialized, and modifies no shared constant", () => {
     const constantsBefore = constantsText()
     const states = new ShadowedStates(plant(wide))
+    // The rarest of these shows in 3 % of the walks, so no seed is likely to miss it.
     assert.includeMembers(
-      [...walk(states, 100)],
+      [...walk(states, 500)],
       ["cut over by a snapshot", "marker stale", "marker truncated", "sealed entry applied"]
     )
     assert.isAbove(states.reusedCount, 1_000)
