@@ -159,7 +159,8 @@ export class Cluster {
     if (packet?.message._tag !== "Append") return packet
     const { entries, from, previous, to } = packet.message
     const { commit, log, term } = this.node(from).view
-    const canCommit = previous.index > commit && previous.term === term
+    const acknowledged = Math.max(previous.index, this.node(to).view.commit)
+    const canCommit = acknowledged > commit && log[acknowledged - 1]?.term === term
     if (entries.length > 0 || previous.index === log.length || canCommit) return packet
     const response = addressedTo(from, this.deliver(packet))
     return response && addressedTo(to, this.deliver(response))

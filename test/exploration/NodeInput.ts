@@ -3,7 +3,9 @@
 import type { ReplicatedState } from "../../src/domain/apply/ReplicatedState.ts"
 import * as Barrier from "../../src/domain/cutover/Barrier.ts"
 import type { LogIndex, MemberId } from "../../src/domain/Ids.ts"
+import { LagTrend } from "../../src/domain/raft/LagTrend.ts"
 import type { Message } from "../../src/domain/raft/Message.ts"
+import type { State } from "../../src/domain/raft/State.ts"
 import * as Founding from "../spec/CoreFounding.ts"
 import type { CoreNode } from "../spec/CoreNode.ts"
 import { mayBeInLog } from "../support/CutoverStates.ts"
@@ -63,6 +65,7 @@ export function process(node: CoreNode, input: NodeInput): ReadonlyArray<Parcel>
   const messages = messagesAfter(node, input)
   if (messages === undefined) return undefined
   if (node.leads) reportLosses(node)
+  forgetTrends(node)
   // The driver caches this error. Asking now makes the cache independent of the earlier inputs.
   node.driver.leadership.notLeader()
   return messages.map((message) => ({
@@ -105,4 +108,13 @@ function reportLosses(node: CoreNode): void {
     node.driver.accept({ _tag: "Unreachable", peer })
   }
   heartbeat(node)
+}
+
+/** A leader counts its ticks only to report lag. With that count, no state would ever repeat. */
+function forgetTrends(node: CoreNode): void {
+  const { role } = (node.raft as unknown as { readonly state: State }).state
+  if (role._tag !== "Leader") return
+  role.ticks = 0
+  for (const { flow } of role.progress.values())
+    if (flow._tag === "Replicate") Object.assign(flow.lag, new LagTrend())
 }
