@@ -47,7 +47,7 @@ const replaceBehindCut: Situation = {
 /** Between two of the leader's own attempts, so that the operator's request raises the level. */
 const upgradeMillis = 5_000
 
-/** A member loses power after the first of several rises of the level. */
+/** A member loses power after the first of several rises of the level, for longer than the request waits. */
 const upgradeStopsHalfway: Situation = {
   founding: sealed,
   upgrade: { level: Level.commonToPinned, node: 1, atMillis: upgradeMillis },
@@ -58,7 +58,7 @@ const upgradeStopsHalfway: Situation = {
     const { level } = history.now.members
     history.listeners.push((before, after) => {
       if (before.members.level === level && after.members.level > level)
-        world.sim.afterTurn(() => faults.strike("crash", victim, 6_000))
+        world.sim.afterTurn(() => faults.strike("crash", victim, 20_000))
     })
     yield* Effect.ignore((yield* connect(stage, entry)).finishUpgrade)
   })
