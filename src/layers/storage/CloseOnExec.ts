@@ -5,7 +5,7 @@
  * file of a node has the flag from its opening. Only this module may use `koffi`.
  * Proof: `test/layers/storage/CloseOnExec.test.ts`.
  */
-import { fstatSync, statSync } from "node:fs"
+import { type BigIntStats, fstatSync, statSync } from "node:fs"
 import * as Result from "effect/Result"
 import koffi from "koffi"
 
@@ -24,8 +24,7 @@ let fcntl: ((descriptor: number, command: number, type: "int", flags: number) =>
  * Sets the flag on the descriptor of a file that LMDB has just opened. Call it in the same synchronous step,
  * so that this thread starts no child in between.
  *
- * lmdb-js does not reveal the descriptor. The kernel assigns the lowest free number, so the search is short,
- * and needs no `/proc`.
+ * lmdb-js does not reveal the descriptor. The kernel assigns the lowest free number, so the search is short.
  */
 export function mark(file: string): void {
   fcntl ??= koffi.load(null).func("int fcntl(int, int, ...)")
@@ -37,10 +36,16 @@ export function mark(file: string): void {
     if (flags < 0 && isFound) return
     // Check the flags first, because `fstat` can hang on an unrelated file of a network disk.
     if (flags < 0 || (flags & closeOnExec) !== 0) continue
-    // Another thread may have closed the descriptor.
-    const open = Result.getOrUndefined(Result.try(() => fstatSync(descriptor, { bigint: true })))
+    const open = statOf(descriptor)
     if (open?.dev !== dev || open.ino !== ino) continue
     fcntl(descriptor, setFlags, "int", flags | closeOnExec)
     isFound = true
   }
 }
+
+/** Deno's `fstat` rejects the descriptors of addons. Another thread may also have closed the descriptor. */
+const statOf = (descriptor: number): BigIntStats | undefined =>
+  Result.try(() => fstatSync(descriptor, { bigint: true })).pipe(
+    Result.orElse(() => Result.try(() => statSync(`/dev/fd/${descriptor}`, { bigint: true }))),
+    Result.getOrUndefined
+  )

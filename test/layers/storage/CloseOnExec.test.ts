@@ -25,6 +25,7 @@ const inheritedFrom = (directory: string) =>
       .filter((line) => line.includes(directory))
   )
 
+const module = join(import.meta.dirname, "../../../src/layers/storage/CloseOnExec.ts")
 const fresh = TemporaryDirectory.make("close-on-exec")
 
 it.live("a child holds no file after a start, a new log, a new state or a staged state", () =>
@@ -90,11 +91,32 @@ it.live("a child holds no file that a worker thread has opened", () =>
   })
 )
 
+it.live("a child holds no file if `fstat` rejects the descriptors of addons, as in Deno", () =>
+  Effect.gen(function* () {
+    const directory = yield* fresh
+    const program = `
+      import { execFileSync } from "node:child_process"
+      import fs from "node:fs"
+      import { syncBuiltinESMExports } from "node:module"
+      import { open } from "lmdb"
+      import { mark } from ${JSON.stringify(module)}
+      fs.fstatSync = () => { throw new Error("EBADF") }
+      syncBuiltinESMExports()
+      const list = () => execFileSync("sh", ["-c", "ls -l /proc/$$/fd"], { encoding: "utf8" })
+      open({ path: process.argv[1], noSubdir: false })
+      const before = list()
+      mark(process.argv[1] + "/data.mdb")
+      console.log(before.includes("data.mdb"), list().includes("data.mdb"))`
+    const line = ["--input-type=module", "-e", program, directory]
+    const options = { cwd: import.meta.dirname, encoding: "utf8" } as const
+    expect(execFileSync(process.execPath, line, options)).toBe("true false\n")
+  })
+)
+
 // Version 3 of `koffi` syncs stderr at the exit, and hangs if that fails, as it does on a broken disk.
 it("a process that has loaded the addon exits even if its stderr cannot be synced", () => {
   const pathOnly = 0o10000000
   const stderr = openSync(import.meta.filename, pathOnly)
-  const module = join(import.meta.dirname, "../../../src/layers/storage/CloseOnExec.ts")
   const { status } = spawnSync(process.execPath, ["--import", module, "-e", "process.exit(70)"], {
     stdio: ["ignore", "ignore", stderr],
     timeout: 30_000,
