@@ -98,7 +98,7 @@ const makeAdmits = Effect.gen(function* () {
     if (owner === "closed" || socket.destroyed) return false
     if (owner !== "own" && pace.toReport(nowMillis()) !== undefined) {
       yield* UrgentWarning.log(
-        `the peer port refused a node of ${owner === "other" ? "another" : "an unknown"} account; use --bootstrap-secret or an invitation, or start this node with --allow-local-users (in a program, the setting \`allowLocalUsers\`)`
+        `the peer port refused a node of ${owner === "other" ? "another" : "an unknown"} account; start this node with --allow-local-users (in a program, the setting \`allowLocalUsers\`). --bootstrap-secret or an invitation helps only at a node's first start`
       )
     }
     return owner === "own"
