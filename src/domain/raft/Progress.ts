@@ -16,10 +16,10 @@ export interface Probe {
   readonly _tag: "Probe"
   isPaused: boolean
   /**
-   * True once a probe has carried the entries from `next` on. Each heartbeat response repeats the probe, and
-   * on a slow link many of them arrive while those entries are under way. So a repeated probe is empty.
+   * True once a probe has left for this `next`. The answer to any probe starts replication at `next`, which
+   * would repeat the entries of a later probe that is still under way. So a repeated probe is empty.
    */
-  hasSentEntries: boolean
+  isSent: boolean
 }
 
 /**
@@ -44,7 +44,7 @@ export interface AwaitSnapshot {
 
 export type Flow = Probe | Replicate | AwaitSnapshot
 
-const newProbe = (): Probe => ({ _tag: "Probe", isPaused: false, hasSentEntries: false })
+const newProbe = (): Probe => ({ _tag: "Probe", isPaused: false, isSent: false })
 
 /**
  * **Invariants**
@@ -95,7 +95,7 @@ export class Progress {
    */
   get canSendEntries(): boolean {
     const flow = this.currentFlow
-    if (flow._tag === "Probe") return !flow.hasSentEntries
+    if (flow._tag === "Probe") return !flow.isSent
     return flow._tag === "Replicate" && !flow.inflights.isFull
   }
 
@@ -147,8 +147,8 @@ export class Progress {
     const { currentFlow } = this
     invariant(currentFlow._tag !== "Snapshot", "no append is sent while a snapshot is awaited")
     if (currentFlow._tag === "Probe") {
-      currentFlow.hasSentEntries ||= append.count > 0
-      currentFlow.isPaused = currentFlow.hasSentEntries
+      currentFlow.isPaused = currentFlow.isSent || append.count > 0
+      currentFlow.isSent = true
       return
     }
     if (append.count > 0) {

@@ -79,6 +79,20 @@ describe("a follower whose log the leader is probing for a matching entry", () =
     ])
   })
 
+  it("gets an entry once if it is proposed while an empty probe is unanswered", () => {
+    const node = new Node().lead()
+    node.raft.reportUnreachable(member(2))
+    const sent = [
+      ...node.receive(heartbeatResponse(2)),
+      ...node.propose("a"),
+      ...node.receive(heartbeatResponse(2)),
+      ...node.acknowledge(2, 1),
+      ...node.acknowledge(2, 1)
+    ]
+    const appends = only("Append", sent).filter(({ to }) => to === 2)
+    expect(appends.flatMap(({ entries }) => entries.map((each) => each.index))).toEqual([2])
+  })
+
   it("gets the entries of a lost probe once it acknowledges the repeated probe", () => {
     const node = elected()
     node.receive(heartbeatResponse(2))

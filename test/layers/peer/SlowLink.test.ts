@@ -40,10 +40,6 @@ const narrowed = Effect.fnUntraced(function* (bytesPerSecond: number) {
     nodes.every(({ applier }) => applier.position.index === leads()?.engine.status().lastIndex)
   yield* until(isLevel)
   const leader = leads()!
-  // The members reconnect once they know each other's pins, and an append may be repeated then (SPEC §9).
-  yield* leader.store.put(key, key)
-  const flows = () => [...leader.engine.status().progress!.values()].map(({ flow }) => flow)
-  yield* until(() => isLevel() && flows().every((flow) => flow === "Replicate"))
   for (const [at, proxy] of proxies.entries()) {
     if (nodes[at] !== leader) proxy.set(metered(bytesPerSecond))
   }
