@@ -26,6 +26,8 @@ export interface ClusterClock {
   readonly stampMillis: () => number | undefined
   /** The agreed time. Without it, the later of this node's estimates, so that no expired key is served. */
   readonly latestMillis: () => number
+  /** The time until a poll is due. It is not positive while the result of that poll is missing. */
+  readonly freshMillis: () => number
   readonly fault: () => Extract<ExpiryFault.Reason, "clockWrong" | "noAgreement"> | undefined
   /** Describes the clocks if a majority has just answered, and yet there is no agreed time. */
   readonly disagreement: () => string | undefined
@@ -86,9 +88,12 @@ export const make: Effect.Effect<ClusterClock, never, AppliedState | Boot> = Eff
     /** Polls pause while no key has a deadline, so an old failure says nothing about the present. */
     const recentFailure = (): FailedPoll | undefined =>
       ageOf(failure) < validMillis ? failure : undefined
-    const now = (): ClockVote.Vote | undefined => {
+    const isSoleVoter = (): boolean => {
       const { voters } = applied.members.configuration
-      if (voters.length === 1 && voters[0] === self) {
+      return voters.length === 1 && voters[0] === self
+    }
+    const now = (): ClockVote.Vote | undefined => {
+      if (isSoleVoter()) {
         const millis = ownMillis()
         return { earliest: millis, latest: millis }
       }
@@ -142,6 +147,7 @@ export const make: Effect.Effect<ClusterClock, never, AppliedState | Boot> = Eff
       latestMillis: () =>
         now()?.earliest ??
         Math.max(ownMillis(), last === undefined ? 0 : monotonicMillis() + last.earliest),
+      freshMillis: () => pollMillis - (isSoleVoter() ? 0 : ageOf(last)),
       fault: () => {
         const vote = now()
         if (vote === undefined) return isFault(recentFailure()) ? "noAgreement" : undefined

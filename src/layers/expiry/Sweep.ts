@@ -19,7 +19,7 @@ import * as BackgroundPace from "../runtime/BackgroundPace.ts"
 import * as MonotonicClock from "../runtime/MonotonicClock.ts"
 import * as Periodic from "../runtime/Periodic.ts"
 import * as RunningClock from "../runtime/RunningClock.ts"
-import * as ClusterClock from "./ClusterClock.ts"
+import type * as ClusterClock from "./ClusterClock.ts"
 import { type Deadlines, entriesMax, never } from "./Deadlines.ts"
 
 /** The least time between two entries of the sweep, unless they are full. */
@@ -85,8 +85,7 @@ export const start = Effect.fnUntraced(function* (
     if (hasMore) return
     if (expiresAt === never) yield* nextEntry
     // A sole member polls only to notice a jump of its wall clock, and a test clock has no such jumps.
-    const pollMillis =
-      isTestClock && applied.members.byId.size === 1 ? never : ClusterClock.pollMillis
+    const pollMillis = isTestClock && applied.members.byId.size === 1 ? never : clock.freshMillis()
     const idleMillis = expiresAt === never ? 0 : Math.min(waitMillis, pollMillis) - pauseMillis
     const idle = idleMillis > 0 ? Effect.timeoutOption(nextEntry, idleMillis) : Effect.void
     yield* unlessAwaited(Effect.delay(Effect.asVoid(idle), pauseMillis))

@@ -164,6 +164,24 @@ it.effect(
     })
 )
 
+it.effect.each([0, 3_000, 6_000])(
+  "the leader deletes a due key within one poll after a slow majority is corrected, at second 30 + %i ms",
+  (delayMillis) =>
+    Effect.gen(function* () {
+      const { followers, holders, leader, offsets, on } = yield* setUp()
+      yield* on(leader, Kv.put("token", "v", { ttl: 25_000 }))
+      for (const name of followers) offsets[name] = -day
+      yield* pass(30_000 + delayMillis)
+      expect(holders("token")).toHaveLength(3)
+      for (const name of followers) offsets[name] = 0
+      // An entry wakes the sweep, and must not postpone its next look at the clocks.
+      yield* pass(5_000)
+      yield* on(leader, Kv.put("other", "v"))
+      yield* pass(ClusterClock.pollMillis - 5_000 + 1_000)
+      expect(holders("token")).toEqual([])
+    })
+)
+
 it.effect(
   "once the members' clocks stop agreeing, the leader does not use the last agreed time to delete expired keys",
   () =>

@@ -53,12 +53,7 @@ export const prepare = Effect.fnUntraced(function* (scene: Scene, clocks: WallCl
   yield* Callers.put(parts, "lasting", hour)
   const isSwept = (name: string) =>
     livesOn(world.disk(name)).every(({ expiresAt }) => expiresAt > clocks.trueMillis + hour / 2)
-  const swept = Effect.suspend(() =>
-    world.until(() => scene.members.every(isSwept), "every due key is deleted", {
-      invariant: "sweep",
-      millisMax: Callers.ttlMillisMax + 15_000 + clocks.staleMillisMaxOf(scene.members)
-    })
-  )
+  const patience = { invariant: "sweep", millisMax: Callers.ttlMillisMax + 15_000 }
   const names = scene.isAlone ? scene.members : scene.stage.keepers
   return {
     callers: Effect.forEach(names, (name) => Callers.run(parts, name), {
@@ -67,7 +62,7 @@ export const prepare = Effect.fnUntraced(function* (scene: Scene, clocks: WallCl
     faults: Effect.all([play(scene, parts), scene.isAlone ? operate(scene) : Effect.void], {
       concurrency: 2
     }),
-    swept
+    swept: world.until(() => scene.members.every(isSwept), "every due key is deleted", patience)
   }
 })
 

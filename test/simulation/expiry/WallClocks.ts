@@ -6,8 +6,6 @@ const epochMillis = Date.UTC(2030, 0)
 const delayMillisMax = 1_000
 const toleranceMillis = 2_000
 const spreadMillisMax = 60_000
-/** How long a member may keep the result of a poll, unless its own clock jumps (SPEC §28). */
-const resultMillisMax = 30_000
 
 export class WallClocks {
   /** How far the agreed time may be behind the true time, after the faults so far. */
@@ -28,13 +26,6 @@ export class WallClocks {
 
   wasBehind(name: string, sinceMillis: number): boolean {
     return (this.behindUntil.get(name) ?? 0) >= sinceMillis
-  }
-
-  /** How long a majority's slow time may outlast its correction: only at a member whose clock was right. */
-  staleMillisMaxOf(members: ReadonlyArray<string>): number {
-    const hasSlowMajority = this.lagMillisMax > delayMillisMax + toleranceMillis
-    const hasBystander = members.some((name) => !this.behindUntil.has(name))
-    return hasSlowMajority && hasBystander ? resultMillisMax : 0
   }
 
   /** Makes these clocks wrong by the same amount. */
