@@ -35,7 +35,7 @@ export interface ClusterClock {
 }
 
 export const pollMillis = 10_000
-/** A result outlives two failed polls. */
+/** A result stays valid for 20 s in which the next poll fails. */
 const validMillis = 3 * pollMillis
 const pauseMillis = 250
 /** A slower answer says too little about the voter's clock. */
