@@ -22,7 +22,7 @@ it("every section of the performance page has a command, and each command names 
 
 it("the performance page and the index of the benchmarks name only one release", () => {
   const text = `${page}${readFileSync("bench/README.md", "utf8")}`
-  expect([...new Set(text.match(/\b1\.\d+\.\d+\b/g))]).toHaveLength(1)
+  expect([...new Set(text.match(/(?<!etcd |Vault )\b\d+\.\d+\.\d+\b/g))]).toHaveLength(1)
 })
 
 it.live("a run goes on after a failed step, and then fails with the failed commands", () =>
