@@ -9,11 +9,10 @@ import * as Option from "effect/Option"
 import * as Limits from "../../../domain/Limits.ts"
 import { Watch } from "../../../services/requests/Watch.ts"
 import * as Client from "../Client.ts"
+import * as Flags from "../Flags.ts"
 import * as Output from "../Output.ts"
 
-const [minimum, maximum] = [Limits.historyBytesMin, Limits.historyBytesMax].map(
-  (bytes) => bytes / Limits.mebibyte
-) as [number, number]
+const { min: minimum, max: maximum } = Flags.historyMebibytes
 
 export const command = Command.make(
   "history",
