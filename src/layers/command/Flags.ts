@@ -128,24 +128,6 @@ export const localListen = (port: number) =>
     Flag.withDefault({ host: "127.0.0.1", port })
   )
 
-export const kekFile = optionalSetting(
-  "kek-file",
-  "FILE",
-  "File that contains the key-encryption key (KEK); encryption requires a KEK"
-)
-
-export const kekVariable = optionalSetting(
-  "kek-env",
-  "VARIABLE",
-  "Environment variable that contains the KEK as text; for tests and CI only"
-)
-
-export const kekCommand = optionalSetting(
-  "kek-command",
-  "COMMAND",
-  "Shell command that prints the KEK, such as the client of a key management service"
-)
-
 export const kekPkcs11 = textFlag("kek-pkcs11").pipe(
   Flag.withMetavar("URI"),
   Flag.filterMap(

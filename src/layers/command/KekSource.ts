@@ -28,9 +28,21 @@ export interface KekFlags {
 }
 
 export const flags: { readonly [Name in keyof KekFlags]: Flag.Flag<KekFlags[Name]> } = {
-  kekFile: Flags.kekFile,
-  kekVariable: Flags.kekVariable,
-  kekCommand: Flags.kekCommand,
+  kekFile: Flags.optionalSetting(
+    "kek-file",
+    "FILE",
+    "File that contains the key-encryption key (KEK); encryption requires a KEK"
+  ),
+  kekVariable: Flags.optionalSetting(
+    "kek-env",
+    "VARIABLE",
+    "Environment variable that contains the KEK as text; for tests and CI only"
+  ),
+  kekCommand: Flags.optionalSetting(
+    "kek-command",
+    "COMMAND",
+    "Shell command that prints the KEK, such as the client of a key management service"
+  ),
   kekPkcs11: Flags.kekPkcs11
 }
 
@@ -59,6 +71,8 @@ const flagNames: Readonly<Record<keyof KekFlags, string>> = {
   kekCommand: "kek-command",
   kekPkcs11: "kek-pkcs11"
 }
+
+export const variables: ReadonlyArray<string> = Object.values(flagNames).map(Flags.variableNameOf)
 
 /** The path of the `--config` file, for each variable that has its value from there. */
 export const VariableFiles: Context.Reference<ReadonlyMap<string, string>> = Context.Reference(

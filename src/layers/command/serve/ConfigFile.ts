@@ -113,7 +113,7 @@ const emptyFlag: Finding = {
 export const applied: Effect.Effect<Applied, ConfigFileInvalid> = Effect.gen(function* () {
   const { env } = yield* CommandProcess
   const files = new Map<string, string>()
-  const emptyKeks = ConfigLines.kekVariables
+  const emptyKeks = KekSource.variables
     .filter((name) => env[name] === "")
     .map(
       (name): Finding => ({

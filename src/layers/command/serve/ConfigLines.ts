@@ -6,6 +6,7 @@
  */
 import { existsSync, statSync } from "node:fs"
 import * as EnvFile from "../../../domain/bytes/EnvFile.ts"
+import * as KekSource from "../KekSource.ts"
 import * as UnknownSettings from "./UnknownSettings.ts"
 
 export interface Finding {
@@ -42,7 +43,7 @@ export function of(text: string): ConfigLines {
     const value = quote === '"' ? assignment.value.replaceAll("\\n", "\n") : assignment.value
     const problem = assignment.problem ?? hiddenSettingOf(assignment)
     if (problem !== undefined) report("unreadable", problem)
-    else if (kekVariables.includes(name)) {
+    else if (KekSource.variables.includes(name)) {
       if (value === "") report("noKek", emptyKekOf(name))
     } else if (/kek[-_.]?(file|env|command|pkcs11)$/i.test(name)) {
       report("noKek", UnknownSettings.sentenceOf(name))
@@ -79,13 +80,6 @@ function dropsItem({
   const kept = new Set(["", ...itemsOf(after)])
   return itemsOf(before).some((item) => !kept.has(item))
 }
-
-export const kekVariables: ReadonlyArray<string> = [
-  "SEALOG_KEK_FILE",
-  "SEALOG_KEK_ENV",
-  "SEALOG_KEK_COMMAND",
-  "SEALOG_KEK_PKCS11"
-]
 
 export const emptyKekOf = (name: string): string =>
   `${name} is empty, so there is no KEK. Give it a value, or remove it to run without encryption`
