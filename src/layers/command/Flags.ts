@@ -106,13 +106,10 @@ export const endpointDefault: Endpoint.Endpoint = { host: "127.0.0.1", port: 707
 export const endpoint = textFlag("endpoint").pipe(
   Flag.withMetavar("HOST:PORT[,…]"),
   Flag.filterMap(
-    (text) => {
-      const targets = text.split(",").map((target) => Target.ofInput(target.trim()))
-      const validTargets: ReadonlyArray<Target.Target> = targets.filter(
-        (target) => target !== undefined
-      )
-      return validTargets.length === targets.length ? Option.some(validTargets) : Option.none()
-    },
+    (text) =>
+      Option.all(
+        text.split(",").map((each) => Option.fromUndefinedOr(Target.ofInput(each.trim())))
+      ),
     () =>
       `Expected HOST:PORT with a port from 1 to 65535, a comma-separated list of addresses, or the path of a node's SOCKET file. The value can also come from ${endpointVariable}. A URL is accepted only as http://HOST:PORT; for TLS, pass an access file with --access`
   ),

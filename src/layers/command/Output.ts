@@ -6,24 +6,18 @@
  * are written without waiting.
  */
 
-import * as Flag from "effect/cli/Flag"
 import * as GlobalFlag from "effect/cli/GlobalFlag"
 import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
 import * as ErrorCode from "../../domain/ErrorCode.ts"
 import * as JsonBytes from "../../domain/kv/JsonBytes.ts"
 import * as PrintableText from "../../domain/PrintableText.ts"
+import * as Flags from "./Flags.ts"
 import { CommandProcess, type Output } from "./Process.ts"
 
 /** The `--json` flag, which every command accepts. */
 export const Json = GlobalFlag.Setting("json")({
-  flag: Flag.Boolean("json").pipe(
-    // `withOptionalValue` stops the flag from consuming the next argument. Without it, the key `true` in
-    // `kv get --json true` would be parsed as the flag's value.
-    Flag.withOptionalValue("true"),
-    Flag.withDescription("Print the result or the error as one line of JSON on stdout"),
-    Flag.withDefault(false)
-  )
+  flag: Flags.toggle("json", "Print the result or the error as one line of JSON on stdout")
 })
 
 /** Writing to stdout failed, for example on a full disk. The command itself has already taken effect. */

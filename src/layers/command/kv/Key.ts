@@ -4,11 +4,11 @@
  * Proof: `test/e2e/KvBytes.test.ts`.
  */
 import * as Argument from "effect/cli/Argument"
-import * as Flag from "effect/cli/Flag"
 import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import * as Schema from "effect/Schema"
+import * as Flags from "../Flags.ts"
 
 export class KeyNotBase64 extends Data.TaggedError("KeyNotBase64") {
   override get message() {
@@ -22,15 +22,12 @@ export const key = Argument.String("KEY").pipe(
 
 export const optionalKey = Argument.map(Argument.optional(key), Option.getOrUndefined)
 
-export const isBase64 = Flag.Boolean("key-base64").pipe(
-  // `withOptionalValue` stops the flag from consuming the next argument. Without it, the key `true` in
-  // `kv get --key-base64 true` would be parsed as the flag's value.
-  Flag.withOptionalValue("true"),
-  Flag.withDescription("Read keys as base64; use this for keys that are not text"),
-  Flag.withDefault(false)
+export const isBase64 = Flags.toggle(
+  "key-base64",
+  "Read keys as base64; use this for keys that are not text"
 )
 
-const decodeBase64 = Schema.decodeUnknownOption(Schema.Uint8ArrayFromBase64)
+export const decodeBase64 = Schema.decodeUnknownOption(Schema.Uint8ArrayFromBase64)
 
 /** Decodes a key argument to bytes. */
 export const bytesOf = (
