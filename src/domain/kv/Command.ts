@@ -123,7 +123,7 @@ export function decode(content: Uint8Array): Decoded<Command> {
     case tags.Range: {
       const span = Span.read(reader)
       const limit = reader.within("u32", 1, Limits.rangeEntriesMax)
-      const continuation = orUndefined(readRest(reader, 0, Limits.keyBytesMax))
+      const continuation = Span.orUndefined(readRest(reader, 0, Limits.keyBytesMax))
       return reader.end({ _tag: "Range", span, limit, continuation })
     }
     case tags.Txn:
@@ -224,5 +224,3 @@ function readRest(reader: ByteReader, min: number, max: number): Buffer {
   if (reader.remaining > max) reader.refuse("outOfRange")
   return reader.rest()
 }
-
-const orUndefined = (bytes: Buffer): Buffer | undefined => (bytes.length === 0 ? undefined : bytes)

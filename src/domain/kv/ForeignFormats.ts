@@ -259,16 +259,8 @@ export function vault(prefix: string): Reader {
       : entriesOf(text, secret)
   }
   return {
-    push: (piece) =>
-      Result.map(
-        parts.push(piece, () => Result.void),
-        () => []
-      ),
-    end: () =>
-      Result.flatMap(
-        parts.end(() => Result.void),
-        finish
-      ),
+    push: (piece) => Result.map(parts.push(piece), () => []),
+    end: () => Result.flatMap(parts.end(), finish),
     warning: () =>
       isExpiring
         ? "the secret has a deletion time in Vault, but its keys will not expire here; delete them yourself, or put them again with --ttl"

@@ -25,7 +25,9 @@ export interface Options {
 }
 
 type Read<A> = Result.Result<A, KeyValueLineInvalid | TextUnreadable>
+type Use = (item: Part) => Read<void>
 
+const ignore: Use = () => Result.void
 const partBytesMax = 4 * Limits.mebibyte
 const depthMax = 100
 /** The list must begin within this many bytes. */
@@ -65,18 +67,18 @@ export class JsonPartReader {
   }
 
   /** Passes each item that is now complete to `use`, and stops at the first failure. */
-  push(piece: Uint8Array, use: (item: Part) => Read<void>): Read<void> {
+  push(piece: Uint8Array, use: Use = ignore): Read<void> {
     return this.scan(this.utf8.convert(piece), use)
   }
 
   /** Returns the document without the items of its list. */
-  end(use: (item: Part) => Read<void>): Read<Part> {
+  end(use: Use = ignore): Read<Part> {
     return Result.flatMap(this.scan(this.utf8.end(), use), () =>
       this.depth > 0 ? this.refuse("the input is cut off") : this.take(this.rest)
     )
   }
 
-  private scan(bytes: Buffer, use: (item: Part) => Read<void>): Read<void> {
+  private scan(bytes: Buffer, use: Use): Read<void> {
     for (const byte of bytes) {
       const problem = this.add(byte)
       if (problem !== undefined) return this.refuse(problem)

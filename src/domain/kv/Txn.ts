@@ -81,13 +81,7 @@ export interface Txn {
   readonly onFailure: ReadonlyArray<AnyOperation>
 }
 
-type PartRefusal =
-  | Errors.KeyEmpty
-  | Errors.KeyTooLarge
-  | Errors.ValueTooLarge
-  | Errors.TooManyOperations
-  | Errors.KeyRepeated
-  | Errors.RevisionOutOfRange
+type PartRefusal = Exclude<Errors.TxnRefusal, Errors.RequestTooLarge>
 
 export const operators = ["equal", "notEqual", "less", "greater"] as const
 const compareTags = { Exists: 1, Revision: 2, Value: 3 } as const
