@@ -47,14 +47,15 @@ export const makeFacts = Effect.gen(function* () {
 })
 
 /** Wraps the engine's call, and translates the engine's errors into errors for the operator. */
-export const makePropose = Effect.gen(function* () {
+export const make = Effect.gen(function* () {
+  const applied = yield* AppliedState
   const engine = yield* RaftEngine
   const { proposalTimeoutMillis: timeoutMillis } = yield* NodeConfig
   /**
    * Proposes the change. Keeps the `AdminLock` lock until the change is applied or fails, even if
    * the caller is interrupted.
    */
-  return (
+  const propose = (
     change: MembershipChange,
     { keep, term }: { readonly term: Term; readonly keep?: Turn["keep"] }
   ): Effect.Effect<void, ChangeFailure> =>
@@ -78,19 +79,13 @@ export const makePropose = Effect.gen(function* () {
       ),
       Effect.asVoid
     )
-})
-
-/**
- * Builds a wrapper that decides again if another change got in between, for as long as a proposal may take.
- * The other change may be automatic: one starts whenever a member gets a new address or public key. An
- * automatic change must not make an operator's command fail. `change` must wait until no change is pending.
- */
-export const makeAfterOthers = Effect.gen(function* () {
-  const applied = yield* AppliedState
-  const engine = yield* RaftEngine
-  const { proposalTimeoutMillis } = yield* NodeConfig
-  return Effect.fnUntraced(function* <A, E>(change: Effect.Effect<A, E>) {
-    const deadline = (yield* RunningClock.nowMillis) + proposalTimeoutMillis
+  /**
+   * Decides again if another change got in between, for as long as a proposal may take. The other change may
+   * be automatic: one starts whenever a member gets a new address or public key. An automatic change must not
+   * make an operator's command fail. `change` must wait until no change is pending.
+   */
+  const afterOthers = Effect.fnUntraced(function* <A, E>(change: Effect.Effect<A, E>) {
+    const deadline = (yield* RunningClock.nowMillis) + timeoutMillis
     for (;;) {
       const { byId } = applied.members
       const result = yield* Effect.result(change)
@@ -103,4 +98,5 @@ export const makeAfterOthers = Effect.gen(function* () {
       }
     }
   })
+  return { propose, afterOthers }
 })
