@@ -6,7 +6,7 @@
 import * as Effect from "effect/Effect"
 import type { NodeName } from "../../domain/Ids.ts"
 import * as Procedure from "../procedures/Procedure.ts"
-import { type Client, untilKnown } from "../procedures/ProcedureClient.ts"
+import { allStatuses, type Client, untilKnown } from "../procedures/ProcedureClient.ts"
 import * as RollingScrub from "../procedures/RollingScrub.ts"
 
 /** A member that has new files. A size is missing if the member did not answer when it was measured. */
@@ -39,14 +39,15 @@ export const make = (client: Client): Procedure.Procedure<Result, Event, Failure
   Procedure.make((report: Procedure.Report<Event>) => run(client, report))
 
 export const run = Effect.fnUntraced(function* (client: Client, report: Procedure.Report<Event>) {
-  const before = yield* statusesOf(client)
+  const statuses = untilKnown(client, allStatuses(client))
+  const before = yield* statuses
   const through = before.map(({ commitIndex }) => commitIndex).reduce((a, b) => (a > b ? a : b))
   const { members } = yield* RollingScrub.run(client, { again: true, through }, report)
-  const after = yield* Effect.orElseSucceed(statusesOf(client), () => [])
+  const after = yield* Effect.orElseSucceed(statuses, () => [])
   const result: Result = {
     members: members.map(({ memberId, nodeName, removedDamaged = false }) => {
-      const [old, current] = [before, after].map((statuses) =>
-        statuses.find((status) => status.memberId === memberId)
+      const [old, current] = [before, after].map((all) =>
+        all.find((status) => status.memberId === memberId)
       )
       return {
         nodeName,
@@ -59,9 +60,3 @@ export const run = Effect.fnUntraced(function* (client: Client, report: Procedur
   }
   return result
 })
-
-const statusesOf = (client: Client) =>
-  Effect.map(
-    untilKnown(client, Effect.all([client.status, client.statusSurvey])),
-    ([own, others]) => [own, ...others]
-  )

@@ -25,6 +25,10 @@ export const untilKnown = <A, E extends { readonly _tag: string }>(
   request: Effect.Effect<A, E>
 ): Effect.Effect<A, E> => Idempotent.ask(request, client)
 
+/** Returns the status of the connected node, and then those of the other members that answer. */
+export const allStatuses = (client: Client) =>
+  Effect.zipWith(client.status, client.statusSurvey, (own, others) => [own, ...others])
+
 /** Waits until the cluster has raised itself to `level`. The error names the members that hold it back. */
 export const untilLevel = Effect.fnUntraced(function* (client: Client, level: number) {
   const { level: current } = yield* untilKnown(client, client.status)

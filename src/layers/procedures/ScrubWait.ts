@@ -13,7 +13,7 @@ import * as Lag from "../../domain/members/Lag.ts"
 import { ScrubHeldUp, ScrubNotDone } from "../../domain/scrub/Errors.ts"
 import * as RunningClock from "../runtime/RunningClock.ts"
 import type { Report } from "./Procedure.ts"
-import { type Client, untilKnown } from "./ProcedureClient.ts"
+import { allStatuses, type Client, untilKnown } from "./ProcedureClient.ts"
 
 /** The scrub cannot continue yet. The wait lasts until the next event. */
 export type Waiting = {
@@ -142,10 +142,7 @@ function waitOf(failure: unknown): Waiting | undefined {
 
 /** Returns the statuses of the members that answer. */
 const statusesOf = (client: Client): Effect.Effect<ReadonlyArray<NodeStatus>> =>
-  Effect.match(Effect.all([client.status, client.statusSurvey]), {
-    onFailure: () => [],
-    onSuccess: ([own, others]) => [own, ...others]
-  })
+  Effect.orElseSucceed(allStatuses(client), () => [])
 
 function withGrowth(wait: Waiting, statuses: ReadonlyArray<NodeStatus>): Waiting {
   const fallingBehind = wait.nodeNames.filter((nodeName) => Lag.isGrowing(statuses, nodeName))
