@@ -8,7 +8,6 @@ import * as Result from "effect/Result"
 import type { Reading } from "../../domain/apply/SealedValueStore.ts"
 import type { DataKey } from "../../domain/encryption/DataKey.ts"
 import { KekMismatch } from "../../domain/encryption/Errors.ts"
-import * as SlottedDek from "../../domain/encryption/SlottedDek.ts"
 import type { GroupId, KeyId } from "../../domain/Ids.ts"
 import { invariant } from "../../domain/Invariant.ts"
 import * as RowCheck from "../../domain/integrity/RowCheck.ts"
@@ -20,6 +19,7 @@ import { SnapshotState } from "../../domain/snapshot/SnapshotState.ts"
 import type { TableRow } from "../../domain/snapshot/SnapshotStream.ts"
 import { KekProvider } from "../../services/encryption/KekProvider.ts"
 import * as OptionArguments from "../decorators/OptionArguments.ts"
+import * as HeldKeks from "../encryption/HeldKeks.ts"
 import * as Procedure from "../procedures/Procedure.ts"
 import * as InputFile from "./InputFile.ts"
 import * as SnapshotReading from "./SnapshotReading.ts"
@@ -145,12 +145,9 @@ export const keysOf = Effect.fnUntraced(function* (path: string, snapshot: Snaps
   if (wrapped.length === 0) return { dataKeys, state }
   const kek = yield* Effect.flatMap(KekProvider, ({ load }) => load)
   if (kek === undefined) return yield* new SnapshotReading.SnapshotKeyMissing()
-  for (const identity of wrapped) {
-    const key = SlottedDek.unwrap({ kek, identity }, identity.wrapped)
-    if (Result.isFailure(key)) {
-      return yield* new KekMismatch({ keyIds: [identity.id], opening: { kind: "snapshot", path } })
-    }
-    dataKeys.set(identity.id, key.success)
-  }
+  const { mismatched, unwrapped } = HeldKeks.unwrapAll([kek], wrapped)
+  if (mismatched[0] !== undefined)
+    return yield* new KekMismatch({ keyIds: [mismatched[0]], opening: { kind: "snapshot", path } })
+  for (const key of unwrapped) dataKeys.set(key.id, key)
   return { dataKeys, state }
 })
