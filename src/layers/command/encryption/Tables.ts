@@ -21,10 +21,7 @@ export const textOf = (nodes: ReadonlyArray<SurveyedNode>): string => {
     (node): ReadonlyArray<NodeAnswer> =>
       node.status === undefined ? [] : [{ node, status: node.status }]
   )
-  const tables = [
-    ...[nodesTable(nodes), keysTable(answers), rewritesTable(answers), cutoversTable(answers)]
-  ]
-  return tables
+  return [nodesTable(nodes), keysTable(answers), rewritesTable(answers), cutoversTable(answers)]
     .filter((rows) => rows.length > 1)
     .map(Output.columns)
     .concat(silentNodes(nodes), keksInUse(nodes))
