@@ -6,8 +6,8 @@
  * Proof: `test/layers/storage/CloseOnExec.test.ts`.
  */
 import { type BigIntStats, fstatSync, statSync } from "node:fs"
-import * as Result from "effect/Result"
 import koffi from "koffi"
+import { orUndefined } from "./Attempt.ts"
 
 /** `F_GETFD`, `F_SETFD` and `FD_CLOEXEC` have these values on Linux and on macOS. */
 const getFlags = 1
@@ -45,7 +45,5 @@ export function mark(file: string): void {
 
 /** Deno's `fstat` rejects the descriptors of addons. Another thread may also have closed the descriptor. */
 const statOf = (descriptor: number): BigIntStats | undefined =>
-  Result.try(() => fstatSync(descriptor, { bigint: true })).pipe(
-    Result.orElse(() => Result.try(() => statSync(`/dev/fd/${descriptor}`, { bigint: true }))),
-    Result.getOrUndefined
-  )
+  orUndefined(() => fstatSync(descriptor, { bigint: true })) ??
+  orUndefined(() => statSync(`/dev/fd/${descriptor}`, { bigint: true }))

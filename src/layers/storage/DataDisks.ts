@@ -6,8 +6,8 @@
  */
 import { existsSync, readFileSync, realpathSync, statSync } from "node:fs"
 import { dirname, join } from "node:path"
-import * as Result from "effect/Result"
 import * as FileSystem from "../../domain/state/FileSystem.ts"
+import { orUndefined } from "./Attempt.ts"
 
 /**
  * Returns one resolved directory path per disk. A subdirectory that does not exist yet is skipped, because it
@@ -25,10 +25,7 @@ export const pathsOf = (directory: string): ReadonlyArray<string> => {
 
 /** Returns the mount that holds a resolved path, or `undefined` if the system does not list its mounts. */
 export const mountOf = (path: string): FileSystem.Mount | undefined =>
-  Result.match(
-    Result.try(() => readFileSync("/proc/self/mountinfo", "utf8")),
-    { onSuccess: (mountInfo) => FileSystem.mountOf(mountInfo, path), onFailure: () => undefined }
-  )
+  orUndefined(() => FileSystem.mountOf(readFileSync("/proc/self/mountinfo", "utf8"), path))
 
 /** Returns whether the directory is a mount point, or is on a different device than its parent. */
 export function isApart(path: string): boolean {

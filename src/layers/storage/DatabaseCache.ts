@@ -7,8 +7,9 @@
 import { existsSync, lstatSync, readdirSync, renameSync, rmSync } from "node:fs"
 import { join } from "node:path"
 import * as Effect from "effect/Effect"
-import { DataDirectoryFailure } from "../../domain/state/Errors.ts"
+import type { DataDirectoryFailure } from "../../domain/state/Errors.ts"
 import { databaseCacheName } from "../../services/storage/DataDirectory.ts"
+import * as Attempt from "./Attempt.ts"
 import * as OwnerOnly from "./OwnerOnly.ts"
 import * as OwnFiles from "./OwnFiles.ts"
 
@@ -19,10 +20,7 @@ export const isIn = (directory: string): boolean => existsSync(pathIn(directory)
 const discardedIn = (directory: string): string => `${pathIn(directory)}.discarded`
 
 const attempt = (directory: string, work: () => void): Effect.Effect<void, DataDirectoryFailure> =>
-  Effect.try({
-    try: work,
-    catch: (cause) => new DataDirectoryFailure({ directory, operation: "prepare the cache", cause })
-  })
+  Attempt.inDirectory(directory, "prepare the cache", work)
 
 /** Creates the folder if it is missing, and finishes an interrupted {@link empty}. */
 export const prepare = (directory: string): Effect.Effect<void, DataDirectoryFailure> =>

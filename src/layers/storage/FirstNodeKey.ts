@@ -11,10 +11,11 @@ import type { WrappedKey } from "../../domain/encryption/SidecarState.ts"
 import type { Pin } from "../../domain/Ids.ts"
 import * as NodeKey from "../../domain/peer/NodeKey.ts"
 import * as SealedNodeKey from "../../domain/peer/SealedNodeKey.ts"
-import { DataDirectoryFailure } from "../../domain/state/Errors.ts"
+import type { DataDirectoryFailure } from "../../domain/state/Errors.ts"
 import { Keystore } from "../../services/encryption/Keystore.ts"
 import { Csprng } from "../../services/node/Csprng.ts"
 import { NodeIdentity } from "../../services/storage/NodeIdentity.ts"
+import * as Attempt from "./Attempt.ts"
 import * as DurableFile from "./DurableFile.ts"
 import * as NodeIdentityFile from "./NodeIdentityFile.ts"
 
@@ -33,10 +34,8 @@ export const createIn = (directory: string): Create =>
     const previous = NodeKey.ofSeed((yield* Csprng).bytes(NodeKey.seedBytes))
     const content = SealedNodeKey.encode(SealedNodeKey.seal(key, wrapped, previous))
     const { fileName } = NodeIdentityFile
-    yield* Effect.try({
-      try: () => DurableFile.replace(join(directory, fileName), content),
-      catch: (cause) =>
-        new DataDirectoryFailure({ directory, operation: `write the key file ${fileName}`, cause })
-    })
+    yield* Attempt.inDirectory(directory, `write the key file ${fileName}`, () =>
+      DurableFile.replace(join(directory, fileName), content)
+    )
     return NodeKey.pinOf(SealedNodeKey.keyOf(key))
   })

@@ -60,14 +60,8 @@ const listRemains = (
  * Returns true for a `lost+found` that is empty or unreadable. An unreadable `lost+found` is normal, because
  * the node usually lacks permission to read that directory (SPEC §18).
  */
-const isEmptyOrUnreadable = (directory: string, folder: string, { name }: Dirent): boolean => {
-  if (name !== lostAndFound) return false
-  try {
-    return readdirSync(join(directory, folder, name)).length === 0
-  } catch {
-    return true
-  }
-}
+const isEmptyOrUnreadable = (directory: string, folder: string, { name }: Dirent): boolean =>
+  name === lostAndFound && OwnFiles.namesIn(join(directory, folder, name)).length === 0
 
 export const layer: Layer.Layer<LeftoverFiles, never, DataDirectory | RaftLogStore> = Layer.effect(
   LeftoverFiles,

@@ -6,9 +6,7 @@
  */
 import { existsSync, readdirSync, readFileSync, readlinkSync, statSync } from "node:fs"
 import { basename, join } from "node:path"
-import * as Result from "effect/Result"
-
-const orUndefined = <A>(read: () => A): A | undefined => Result.getOrUndefined(Result.try(read))
+import { orUndefined } from "./Attempt.ts"
 
 /** The position of the start time in `/proc/PID/stat`, among the fields that follow the program's name. */
 const startField = 19

@@ -19,6 +19,7 @@ import { hasCorruptionCode } from "../../domain/integrity/StateDamage.ts"
 import * as Limits from "../../domain/Limits.ts"
 import { DataDirectoryFailure } from "../../domain/state/Errors.ts"
 import * as PathAccess from "../runtime/PathAccess.ts"
+import * as Attempt from "./Attempt.ts"
 import * as CloseOnExec from "./CloseOnExec.ts"
 import { sayOnce } from "./LmdbFailure.ts"
 import * as LmdbFile from "./LmdbFile.ts"
@@ -105,12 +106,9 @@ export const acquireSuccessor = <Name extends string>(
   options: Options<Name>
 ): Effect.Effect<LmdbEnvironment<Name>, unknown, Scope.Scope> => {
   const successor = LmdbFile.successorOf(pathOf(options))
-  const create = Effect.try({
-    try: () => {
-      LmdbFile.makeEmpty(successor)
-      return openAt(successor, options)
-    },
-    catch: (cause) => cause
+  const create = Attempt.sync(() => {
+    LmdbFile.makeEmpty(successor)
+    return openAt(successor, options)
   })
   return Effect.acquireRelease(Effect.andThen(LmdbRemoval.remove(successor), create), ({ root }) =>
     flushAndClose(options.environment, root)
@@ -166,14 +164,12 @@ export const pathOf = ({
 const openOrCreate = Effect.fnUntraced(function* <Name extends string>(options: Options<Name>) {
   const { directory, isMade = () => true } = options
   const path = pathOf(options)
-  const attempt = <A>(work: () => Promise<A>) =>
-    Effect.tryPromise({ try: work, catch: (cause) => cause })
-  const unfinished = yield* attempt(async () => {
+  const unfinished = yield* Attempt.promise(async () => {
     if (isMade()) await LmdbFile.ensure(path, (fresh) => close(openAt(fresh, options).root))
     return LmdbFile.unfinishedIn(path)
   })
   for (const leftover of unfinished) yield* LmdbRemoval.remove(leftover)
-  return yield* attempt(async () => {
+  return yield* Attempt.promise(async () => {
     const environment = openFile(path, options)
     // Sync the parent directories too, because LMDB syncs only the file itself.
     for (const ancestor of new Set([path, dirname(path), directory])) {

@@ -21,10 +21,11 @@ import type { ClusterId, LogIndex, Pin } from "../../domain/Ids.ts"
 import { invariant } from "../../domain/Invariant.ts"
 import * as NodeKey from "../../domain/peer/NodeKey.ts"
 import * as SealedNodeKey from "../../domain/peer/SealedNodeKey.ts"
-import { DataDirectoryFailure } from "../../domain/state/Errors.ts"
+import type { DataDirectoryFailure } from "../../domain/state/Errors.ts"
 import { Keystore } from "../../services/encryption/Keystore.ts"
 import { Csprng } from "../../services/node/Csprng.ts"
 import { type KeyPair, type KeySealing, NodeIdentity } from "../../services/storage/NodeIdentity.ts"
+import * as Attempt from "./Attempt.ts"
 import * as DurableFile from "./DurableFile.ts"
 
 export const fileName = "NODE-KEY"
@@ -85,11 +86,7 @@ const make = Effect.fnUntraced(function* ({ directory }: Options, keyFile: KeyFi
   const keystore = yield* Keystore
   const path = join(directory, fileName)
   const attempt = <A>(operation: string, work: () => A) =>
-    Effect.try({
-      try: work,
-      catch: (cause) =>
-        new DataDirectoryFailure({ directory, operation: `${operation} ${fileName}`, cause })
-    })
+    Attempt.inDirectory(directory, `${operation} ${fileName}`, work)
   const content = yield* attempt(
     "read the key file",
     () => keyFile.read() ?? makePlain(keyFile, bytes(NodeKey.seedBytes))
@@ -140,11 +137,7 @@ const make = Effect.fnUntraced(function* ({ directory }: Options, keyFile: KeyFi
     isSealedFor: (wrappedDek) =>
       keys.sealed === undefined || kekChange(keys.sealed, wrappedDek)._tag === "None",
     isPlaintext: () =>
-      keys.sealed === undefined ||
-      Result.getOrElse(
-        Result.try(() => isPlain(keyFile.read()!)),
-        () => undefined
-      ),
+      keys.sealed === undefined || Attempt.orUndefined(() => isPlain(keyFile.read()!)),
     newestPin: () => keys.pairs[0].pin,
     knownBy: (pin) => {
       keys.memberPin = pin

@@ -15,6 +15,7 @@ import * as Result from "effect/Result"
 import * as ErrorCode from "../../domain/ErrorCode.ts"
 import { DataDirectory } from "../../services/storage/DataDirectory.ts"
 import { type Detached, OpenFiles } from "../../services/storage/OpenFiles.ts"
+import { orUndefined } from "./Attempt.ts"
 
 export type Stats = Pick<BigIntStats, "ctimeNs" | "dev" | "ino" | "mtimeNs" | "nlink" | "size">
 
@@ -72,12 +73,10 @@ export const layer = (
 const environments = ["log", "state"] as const
 
 const handleOf = (path: string): OpenFile["handle"] =>
-  Result.getOrUndefined(
-    Result.try(() => {
-      const descriptor = openSync(path, "r")
-      return { descriptor, stats: fstatSync(descriptor, { bigint: true }) }
-    })
-  )
+  orUndefined(() => {
+    const descriptor = openSync(path, "r")
+    return { descriptor, stats: fstatSync(descriptor, { bigint: true }) }
+  })
 
 async function findDetached(
   files: ReadonlyMap<string, OpenFile>,

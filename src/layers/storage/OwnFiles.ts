@@ -8,7 +8,7 @@
  */
 import { existsSync, lstatSync, readdirSync, statSync } from "node:fs"
 import { join } from "node:path"
-import * as Result from "effect/Result"
+import { orUndefined } from "./Attempt.ts"
 import * as DataDisks from "./DataDisks.ts"
 
 /** The files that a node keeps at the top of its data directory. */
@@ -19,9 +19,8 @@ export const restoreName = "restore.unfinished"
 
 const lmdbNames = ["data.mdb", "lock.mdb"]
 
-const orUndefined = <A>(read: () => A): A | undefined => Result.getOrUndefined(Result.try(read))
-
-const namesIn = (path: string): ReadonlyArray<string> => orUndefined(() => readdirSync(path)) ?? []
+export const namesIn = (path: string): ReadonlyArray<string> =>
+  orUndefined(() => readdirSync(path)) ?? []
 
 /** Whether an entry of an environment is a node's unfinished work: a new file, or a mark of `Underway`. */
 export const isUnfinished = (name: string): boolean =>

@@ -11,8 +11,9 @@ import * as Layer from "effect/Layer"
 import * as Result from "effect/Result"
 import * as PeerKeysRecord from "../../domain/peer/PeerKeysRecord.ts"
 import * as Voucher from "../../domain/peer/Voucher.ts"
-import { DataDirectoryFailure } from "../../domain/state/Errors.ts"
+import type { DataDirectoryFailure } from "../../domain/state/Errors.ts"
 import { PeerKeys } from "../../services/storage/PeerKeys.ts"
+import * as Attempt from "./Attempt.ts"
 import * as DurableFile from "./DurableFile.ts"
 
 export const fileName = "PEER-KEYS"
@@ -24,12 +25,7 @@ export const layer = ({
   readonly directory: string
 }): Layer.Layer<PeerKeys, DataDirectoryFailure> => {
   const path = resolve(directory, fileName)
-  const attempt = <A>(operation: string, work: () => A) =>
-    Effect.try({
-      try: work,
-      catch: (cause) => new DataDirectoryFailure({ directory, operation, cause })
-    })
-  const read = attempt(`read the peer key file ${fileName}`, () =>
+  const read = Attempt.inDirectory(directory, `read the peer key file ${fileName}`, () =>
     existsSync(path)
       ? Result.getOrThrow(PeerKeysRecord.decode(readFileSync(path)))
       : PeerKeysRecord.empty
@@ -39,7 +35,7 @@ export const layer = ({
     Effect.map(read, (initialRecord) => {
       let record = initialRecord
       const replaceBy = (next: PeerKeysRecord.PeerKeysRecord) =>
-        attempt(`write the peer key file ${fileName}`, () => {
+        Attempt.inDirectory(directory, `write the peer key file ${fileName}`, () => {
           DurableFile.replace(path, PeerKeysRecord.encode(next))
           record = next
         })

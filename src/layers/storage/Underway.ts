@@ -6,11 +6,12 @@
  * Proof: `test/layers/storage/Underway.test.ts`, `test/e2e/LastCopy.test.ts`,
  * `test/layers/operations/Rescue.test.ts`.
  */
-import { existsSync, readdirSync, rmSync } from "node:fs"
+import { existsSync, rmSync } from "node:fs"
 import { join } from "node:path"
 import * as Result from "effect/Result"
 import * as LinuxProcess from "./LinuxProcess.ts"
 import * as OwnerOnly from "./OwnerOnly.ts"
+import * as OwnFiles from "./OwnFiles.ts"
 
 export type Work = "node" | "opening" | "scan" | "staging"
 
@@ -27,10 +28,7 @@ export const has = (path: string, work: Work): boolean => existsSync(join(path, 
 
 /** Returns the identity of each process whose node has begun here and has not ended. Never throws. */
 export const nodesIn = (path: string): ReadonlyArray<string> =>
-  Result.getOrElse(
-    Result.try(() => readdirSync(path)),
-    () => []
-  ).flatMap((name) => /^node-(.+)\.unfinished$/.exec(name)?.[1] ?? [])
+  OwnFiles.namesIn(path).flatMap((name) => /^node-(.+)\.unfinished$/.exec(name)?.[1] ?? [])
 
 /** Never throws, because the work must also run on a full disk. */
 export function begin(path: string, work: Work): void {

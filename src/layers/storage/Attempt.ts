@@ -1,0 +1,19 @@
+/** Runs the calls of the file system and of LMDB, which report a failure by throwing. */
+import * as Effect from "effect/Effect"
+import * as Result from "effect/Result"
+import { DataDirectoryFailure } from "../../domain/state/Errors.ts"
+
+/** Returns `undefined` if `read` throws. */
+export const orUndefined = <A>(read: () => A): A | undefined =>
+  Result.getOrUndefined(Result.try(read))
+
+/** Fails with whatever `work` throws. */
+export const sync = <A>(work: () => A): Effect.Effect<A, unknown> =>
+  Effect.try({ try: work, catch: (cause) => cause })
+
+export const promise = <A>(work: () => Promise<A>): Effect.Effect<A, unknown> =>
+  Effect.tryPromise({ try: work, catch: (cause) => cause })
+
+/** Reports whatever `work` throws as a failure of that operation in the data directory. */
+export const inDirectory = <A>(directory: string, operation: string, work: () => A) =>
+  Effect.mapError(sync(work), (cause) => new DataDirectoryFailure({ directory, operation, cause }))
