@@ -19,11 +19,10 @@ import { LogMoveRefused } from "../../domain/database-log/Errors.ts"
 import { NodeStopped } from "../../domain/engine/Errors.ts"
 import type { GroupId, LogIndex } from "../../domain/Ids.ts"
 import * as Limits from "../../domain/Limits.ts"
-import { LogWriteFailure } from "../../domain/log/Errors.ts"
+import type { LogWriteFailure } from "../../domain/log/Errors.ts"
 import * as Membership from "../../domain/raft/Membership.ts"
 import * as Position from "../../domain/raft/Position.ts"
 import { movedFormat } from "../../domain/state/Errors.ts"
-import * as FormatVersion from "../../domain/state/FormatVersion.ts"
 import { LogMove } from "../../services/database-log/LogMove.ts"
 import type { SharedLog } from "../../services/database-log/SharedLog.ts"
 import { SharedSealing } from "../../services/database-log/SharedSealing.ts"
@@ -34,8 +33,9 @@ import { Sidecar } from "../../services/engine/Sidecar.ts"
 import type { LocalStore } from "../../services/storage/LocalStore.ts"
 import { RaftLogStore } from "../../services/storage/RaftLogStore.ts"
 import { StateStore } from "../../services/storage/StateStore.ts"
-import type { LogChanges, LogTables, RecordName } from "../storage/LogEnvironment.ts"
+import { formatChange } from "../storage/LogEnvironment.ts"
 import * as LogPrefix from "../storage/LogPrefix.ts"
+import type { LogChanges, LogTables, RecordName } from "../storage/LogTables.ts"
 import * as BegunMove from "./BegunMove.ts"
 import * as LeaderLog from "./LeaderLog.ts"
 import type { MovableLog } from "./MovableLog.ts"
@@ -116,14 +116,6 @@ const copyRest = Effect.fnUntraced(function* (
   yield* log.tables.commit(LogPrefix.changesOf("copy the log", undefined, records))
 })
 
-const movedFormatChanges = (groupId: GroupId) =>
-  LogPrefix.changesOf("mark the log as moved", undefined, [
-    {
-      name: "formatVersion",
-      record: FormatVersion.encode("log", groupId, movedFormat)
-    }
-  ])
-
 /**
  * If the option `sealing` is set, removes the log entries from before the cutover. Those entries are
  * plaintext, and must not be copied to the database.
@@ -180,11 +172,7 @@ const make = Effect.fnUntraced(function* ({ groupId, movable }: Options) {
    * Switches to the database. If this step fails, the node stops, and completes the move when it restarts.
    */
   const switchToDatabase = Effect.fnUntraced(function* (log: LeaderLog.LeaderLog) {
-    const giveUp = movable.own.commit(movedFormatChanges(groupId))
-    yield* Effect.mapError(
-      giveUp,
-      (cause) => new LogWriteFailure({ operation: "mark the log as moved", cause })
-    )
+    yield* movable.commitOwn(formatChange(groupId, "mark the log as moved", movedFormat))
     yield* log.finish
     const lead = yield* Effect.provideService(SharedLeadLive.make(log), Scope.Scope, scope)
     movable.leave({ tables: log.tables, lead, lastIndex: log.lastIndex })

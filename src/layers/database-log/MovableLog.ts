@@ -11,7 +11,6 @@ import type * as DatabaseAudit from "../../domain/audit/DatabaseAudit.ts"
 import type { GroupId, LogIndex, StateGeneration } from "../../domain/Ids.ts"
 import { invariant } from "../../domain/Invariant.ts"
 import { LogWriteFailure } from "../../domain/log/Errors.ts"
-import * as Position from "../../domain/raft/Position.ts"
 import type { Inspection, SharedLead } from "../../services/database-log/SharedLead.ts"
 import type { SharedLog } from "../../services/database-log/SharedLog.ts"
 import type { LocalStore } from "../../services/storage/LocalStore.ts"
@@ -77,6 +76,13 @@ export class MovableLog {
   /** Runs `work` while no commit is in progress. */
   readonly betweenCommits = Semaphore.makeUnsafe(1).withPermits(1)
 
+  /** Commits to the log in the directory, wherever the log is now. */
+  readonly commitOwn = (changes: LogChanges): Effect.Effect<void, LogWriteFailure> =>
+    Effect.mapError(
+      this.own.commit(changes),
+      (cause) => new LogWriteFailure({ operation: changes.operation, cause })
+    )
+
   /** Switches to the database. All later commits go there. */
   leave(destination: Destination): void {
     this.destination = destination
@@ -126,21 +132,8 @@ export class MovableLog {
   private writeAnew(recordOf: () => Buffer): Effect.Effect<void, unknown> {
     const { destination, own } = this
     if (destination === undefined) return own.writeAnew(recordOf)
-    const commit = (changes: LogChanges) =>
-      Effect.mapError(
-        own.commit(changes),
-        (cause) => new LogWriteFailure({ operation: changes.operation, cause })
-      )
     const { index } = LogReading.pointerOf(this.groupId, own)
-    const extent = own.extent()
-    const remove =
-      extent === undefined
-        ? Effect.void
-        : LogPrefix.removeBelow(
-            { ...own, commit },
-            { from: extent.first, until: Position.after(Position.smaller(index, extent.last)) }
-          )
-    return remove.pipe(
+    return LogPrefix.removeThrough({ ...own, commit: this.commitOwn }, own.extent(), index).pipe(
       Effect.andThen(() => own.writeAnew(recordOf)),
       Effect.andThen(() => destination.tables.writeAnew(recordOf))
     )

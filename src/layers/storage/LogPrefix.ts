@@ -71,18 +71,12 @@ export interface Parts {
 const removedCountMax = 256
 const removedBytesMax = 8 * Limits.mebibyte
 
-/** A range of log indexes that includes `from` and excludes `until`. */
-interface Range {
-  readonly from: LogIndex
-  readonly until: LogIndex
-}
-
 type Records = LogChanges["records"]
 
 /** Describes a commit that appends no entries. */
 export const changesOf = (
   operation: string,
-  remove: Range | undefined,
+  remove: LogChanges["remove"],
   records: Records
 ): LogChanges => ({
   operation,
@@ -115,6 +109,20 @@ export const make = (parts: Parts) => {
 
 type Exclusively = <A, E>(effect: Effect.Effect<A, E>) => Effect.Effect<A, E>
 
+/** Returns a wrapper that asserts that no other effect in that wrapper is in progress. */
+export function makeAlone(rule: string): Exclusively {
+  let isRunning = false
+  const end = Effect.sync(() => {
+    isRunning = false
+  })
+  return (effect) =>
+    Effect.suspend(() => {
+      invariant(!isRunning, rule)
+      isRunning = true
+      return Effect.ensuring(effect, end)
+    })
+}
+
 /**
  * Builds `compact`. The cursor moves before the entries are removed, so a concurrent reader sees the entries
  * as compacted instead of missing.
@@ -123,7 +131,6 @@ const makeCompact = (
   { commit, cursor, entryBytes, groupId, term }: Parts,
   exclusively: Exclusively
 ) => {
-  let isCompacting = false
   const forget = ({ cutover, through: end }: Compaction) =>
     Effect.suspend(() => {
       const from = cursor.first
@@ -143,21 +150,9 @@ const makeCompact = (
       return commit(changesOf("compact", remove, [pointerRecord(groupId, cursor.pointer)]))
     })
   return Effect.fnUntraced(function* (compaction: Compaction) {
-    invariant(!isCompacting, "one compaction at a time")
     invariant(compaction.through <= cursor.last, "compacted entries are in the log")
-    isCompacting = true
-    yield* Effect.whileLoop({
-      while: () => cursor.first <= compaction.through,
-      body: () => exclusively(forget(compaction)),
-      step: () => {}
-    }).pipe(
-      Effect.ensuring(
-        Effect.sync(() => {
-          isCompacting = false
-        })
-      )
-    )
-  })
+    while (cursor.first <= compaction.through) yield* exclusively(forget(compaction))
+  }, makeAlone("one compaction at a time"))
 }
 
 /**
@@ -204,20 +199,16 @@ const makeInstall = (
   { commit, cursor, entryBytes, groupId, hardState, hasMark, term }: Parts,
   exclusively: Exclusively
 ) => {
-  const truncate = (first: LogIndex) =>
-    Effect.whileLoop({
-      while: () => cursor.last >= first,
-      body: () => {
-        const until = Position.after(cursor.last)
-        const count = removedAtOnce(entryBytes, { first: cursor.last, last: first })
-        const from = Position.plus(until, -count)
-        return Effect.map(commit(changesOf("truncate", { from, until }, [])), () => {
-          cursor.forget(until - from)
-          cursor.last = Position.before(from)
-        })
-      },
-      step: () => {}
-    })
+  const truncate = Effect.fnUntraced(function* (first: LogIndex) {
+    while (cursor.last >= first) {
+      const until = Position.after(cursor.last)
+      const count = removedAtOnce(entryBytes, { first: cursor.last, last: first })
+      const from = Position.plus(until, -count)
+      yield* commit(changesOf("truncate", { from, until }, []))
+      cursor.forget(count)
+      cursor.last = Position.before(from)
+    }
+  })
 
   const writePointer = ({ hardState: newHardState, ...pointer }: Installation) =>
     Effect.suspend(() => {
@@ -258,32 +249,27 @@ const makeInstall = (
         !hasConflict || hardState().commit < index,
         "an entry that conflicts with a snapshot was never committed"
       )
-      const until = Position.after(Position.smaller(index, end))
       return (hasConflict ? truncate(Position.after(index)) : Effect.void).pipe(
         Effect.andThen(writePointer(installation)),
-        Effect.andThen(removeBelow({ commit, entryBytes }, { from: first, until }))
+        Effect.andThen(removeThrough({ commit, entryBytes }, { first, last: end }, index))
       )
     }).pipe(exclusively, Effect.uninterruptible)
 }
 
 /**
- * Removes obsolete entries in batches. This function also runs at startup, if a crash interrupted the
- * installation of a snapshot.
+ * Removes the stored entries up to and including `through`, which are obsolete, in batches. This function
+ * also runs at startup, if a crash interrupted the installation of a snapshot.
  */
-export const removeBelow = (
+export const removeThrough = Effect.fnUntraced(function* (
   { commit, entryBytes }: Pick<Parts, "commit" | "entryBytes">,
-  { from, until }: Range
-): Effect.Effect<void, LogWriteFailure> => {
-  let next = from
-  return Effect.whileLoop({
-    while: () => next < until,
-    body: () => {
-      const count = removedAtOnce(entryBytes, { first: next, last: Position.before(until) })
-      const end = Position.plus(next, count)
-      return Effect.map(commit(changesOf("remove", { from: next, until: end }, [])), () => {
-        next = end
-      })
-    },
-    step: () => {}
-  })
-}
+  stored: { readonly first: LogIndex; readonly last: LogIndex } | undefined,
+  through: LogIndex
+): Effect.fn.Return<void, LogWriteFailure> {
+  if (stored === undefined) return
+  const last = Position.smaller(through, stored.last)
+  for (let from = stored.first; from <= last; ) {
+    const until = Position.plus(from, removedAtOnce(entryBytes, { first: from, last }))
+    yield* commit(changesOf("remove", { from, until }, []))
+    from = until
+  }
+})
