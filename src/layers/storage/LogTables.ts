@@ -41,6 +41,9 @@ export interface LogChanges {
   readonly records: ReadonlyArray<{ readonly name: RecordName; readonly record: Buffer }>
 }
 
+export const bytesOf = (records: ReadonlyArray<{ readonly record: Buffer }>): number =>
+  records.reduce((bytes, { record }) => bytes + record.length, 0)
+
 /** A backend that stores bytes under keys. Reads are synchronous and see the last commit. */
 export interface LogTables {
   /** Reads the record of an entry. The caller owns the returned bytes. */
