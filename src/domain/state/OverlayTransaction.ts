@@ -69,35 +69,30 @@ export class OverlayTransaction implements StateTransaction {
   }
 }
 
-/** The listeners that are called synchronously with each commit. */
-export class Watchers {
-  private readonly all = new Set<(changes: Changes) => void>()
-
-  readonly watch = (listener: (changes: Changes) => void): (() => void) => {
-    this.all.add(listener)
-    return () => void this.all.delete(listener)
-  }
-
-  tell(changes: Changes): void {
-    for (const listener of this.all) listener(changes)
-  }
-}
-
 /** The functions with which a store begins a transaction and commits its changes. */
 export interface Committing {
   readonly begin: () => OverlayTransaction
   readonly commit: (changes: Changes) => void
 }
 
-/** Builds `StateStore.transact`. Transactions do not nest, and a body that throws commits nothing. */
-export function makeTransact({ begin, commit }: Committing) {
+/**
+ * Builds `StateStore.transact` and `StateStore.watch`. Transactions do not nest, and a body that throws
+ * commits nothing. The listeners are called synchronously with each commit.
+ */
+export function makeTransactions({ begin, commit }: Committing) {
+  const listeners = new Set<(changes: Changes) => void>()
+  const watch = (listener: (changes: Changes) => void): (() => void) => {
+    listeners.add(listener)
+    return () => void listeners.delete(listener)
+  }
   let isTransacting = false
-  return <A>(body: (transaction: StateTransaction) => A): A => {
+  const transact = <A>(body: (transaction: StateTransaction) => A): A => {
     invariant(!isTransacting, "transactions do not nest")
     const transaction = begin()
     isTransacting = true
     try {
       const result = body(transaction)
+      for (const listener of listeners) listener(transaction.changes)
       commit(transaction.changes)
       return result
     } finally {
@@ -105,4 +100,5 @@ export function makeTransact({ begin, commit }: Committing) {
       isTransacting = false
     }
   }
+  return { transact, watch }
 }

@@ -19,11 +19,7 @@ import { invariant } from "../../domain/Invariant.ts"
 import { FileDamaged } from "../../domain/integrity/StateDamage.ts"
 import { Changes, changesOf } from "../../domain/state/Changes.ts"
 import { DataDirectoryFailure, StateWriteFailure } from "../../domain/state/Errors.ts"
-import {
-  makeTransact,
-  OverlayTransaction,
-  Watchers
-} from "../../domain/state/OverlayTransaction.ts"
+import { makeTransactions, OverlayTransaction } from "../../domain/state/OverlayTransaction.ts"
 import type { StateReader } from "../../domain/state/StateTransaction.ts"
 import { RaftLogStore } from "../../services/storage/RaftLogStore.ts"
 import { StateCondition } from "../../services/storage/StateCondition.ts"
@@ -93,7 +89,6 @@ function make(disk: VolatileDisk, files: Files): StateStore["Service"] {
   const reader = following(() => files.current.file.reader)
   const durableRows = disk.durableReader(reader)
   const writing = new Writing(disk)
-  const watchers = new Watchers()
   /**
    * Finishes re-encrypting the key names after a rotation. The LMDB store does this on a timer. This store
    * has no timers, so it does the work on each flush.
@@ -115,14 +110,13 @@ function make(disk: VolatileDisk, files: Files): StateStore["Service"] {
     names: () => files.current.file.head,
     hasChecksums: () => files.current.file.hasChecksums,
     sizeOf: (...tables) => disk.sizeOf(tables),
-    transact: makeTransact({
+    ...makeTransactions({
       begin: () => {
         const failure = writing.refusal("commit")
         if (failure !== undefined) throw failure
         return new OverlayTransaction(reader, [])
       },
       commit: (changes) => {
-        watchers.tell(changes)
         files.current.file.observe(changes)
         const damage = writing.commit(() =>
           files.current.write(changes, () => disk.commit(changes))
@@ -135,7 +129,6 @@ function make(disk: VolatileDisk, files: Files): StateStore["Service"] {
       writing.unlessRefused("flush", () => writing.commit(finishSweep)),
       writing.unlessRefused("flush", () => disk.flush())
     ),
-    watch: watchers.watch,
     generation: () => disk.generation,
     writtenAnew: () => disk.writtenAnew,
     snapshot: snapshotOf(disk, files),
