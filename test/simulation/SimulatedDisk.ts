@@ -8,7 +8,7 @@ import * as SnapshotPointerRecord from "../../src/domain/log/SnapshotPointerReco
 import type { Changes } from "../../src/domain/state/Changes.ts"
 import type { LogChanges } from "../../src/layers/storage/LogEnvironment.ts"
 import { MemoryDisk, type MemoryState } from "../../src/layers/storage/MemoryDisk.ts"
-import { copyOf, copyOfSealed, type Tables } from "../../src/layers/storage/MemoryTables.ts"
+import { copyOf, type Tables } from "../../src/layers/storage/MemoryTables.ts"
 import type { KeyFile } from "../../src/layers/storage/NodeIdentityFile.ts"
 import { kekValue } from "../support/MemoryNode.ts"
 
@@ -237,8 +237,8 @@ export class SimulatedDisk extends MemoryDisk {
       const state = copy.stageState(generation)
       state.durableTables = copyOf(this.staged.get(generation)!.durableTables)
       state.tables = copyOf(state.durableTables)
-      state.durableSealedTables = copyOfSealed(this.staged.get(generation)!.durableSealedTables)
-      state.sealedTables = copyOfSealed(state.durableSealedTables)
+      state.durableSealedTables = copyOf(this.staged.get(generation)!.durableSealedTables)
+      state.sealedTables = copyOf(state.durableSealedTables)
     }
     copy.generation = this.generation
     copy.inspect("a copy")

@@ -3,6 +3,8 @@
  *
  * Proof: `test/contracts/StateStore.ts`, run by `test/layers/storage/MemoryStores.test.ts`.
  */
+
+import { map } from "effect/Record"
 import { type StoredChange, type StoredTable, storedTables } from "../../domain/names/StoredRows.ts"
 import { type Changes, keyText, textSpanOf } from "../../domain/state/Changes.ts"
 import { SortedMap, type TextSpan } from "../../domain/state/SortedMap.ts"
@@ -71,16 +73,10 @@ export class SortedTable {
 /** The rows of each table of the replicated state. */
 export type Tables = Record<Table, SortedTable>
 
-export const emptyTables = (): Tables => ({
-  kv: new SortedTable(),
-  sidecar: new SortedTable(),
-  writers: new SortedTable(),
-  members: new SortedTable(),
-  sessions: new SortedTable(),
-  applied: new SortedTable(),
-  leases: new SortedTable(),
-  history: new SortedTable()
-})
+const emptyOf = <Name extends string>(names: ReadonlyArray<Name>) =>
+  Object.fromEntries(names.map((name) => [name, new SortedTable()])) as Record<Name, SortedTable>
+
+export const emptyTables = (): Tables => emptyOf(tables)
 
 /**
  * The tables as LMDB would store them. `meta` and `names` are empty unless the key names are encrypted or the
@@ -88,23 +84,11 @@ export const emptyTables = (): Tables => ({
  */
 export type SealedTables = Record<StoredTable, SortedTable>
 
-export const emptySealedTables = (): SealedTables => ({
-  ...emptyTables(),
-  meta: new SortedTable(),
-  names: new SortedTable()
-})
+export const emptySealedTables = (): SealedTables => emptyOf(storedTables)
 
-export const copyOf = (source: Tables): Tables => {
-  const copy = emptyTables()
-  for (const table of tables) copy[table] = source[table].copy()
-  return copy
-}
-
-export const copyOfSealed = (source: SealedTables): SealedTables => {
-  const copy = emptySealedTables()
-  for (const table of storedTables) copy[table] = source[table].copy()
-  return copy
-}
+export const copyOf = <Name extends string>(
+  source: Record<Name, SortedTable>
+): Record<Name, SortedTable> => map(source, (table) => table.copy())
 
 type Copy = (value: Uint8Array) => Buffer
 

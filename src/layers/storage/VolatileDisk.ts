@@ -14,7 +14,7 @@ import { type StateReader, type Table, tables } from "../../domain/state/StateTr
 import type { StateSize } from "../../services/storage/StateStore.ts"
 import type { LogChanges } from "./LogTables.ts"
 import {
-  copyOfSealed,
+  copyOf,
   emptySealedTables,
   type SealedTables,
   type Tables,
@@ -202,7 +202,7 @@ export class VolatileDisk<State extends VolatileState = VolatileState> {
 
   /** Copies the durable tables of the current state. */
   copyDurable(): TablesCopy {
-    const sealedTables = copyOfSealed(this.state.sealedTables)
+    const sealedTables = copyOf(this.state.sealedTables)
     return { sealedTables, tables: sealedTables }
   }
 }
