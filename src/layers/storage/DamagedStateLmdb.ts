@@ -32,14 +32,11 @@ export type Damage = DataDirectoryFailure | RecordCorrupted
 /** The name in `state` of the directory that is set aside. */
 export const asideName = "damaged"
 
-const pathOf = (directory: string, generation: StateGeneration): string =>
-  LmdbEnvironment.pathOf({ directory, environment: "state", generation })
-
 /** `open` opens the file unless it would crash LMDB, and returns damage as a value. */
 export const guard = Effect.fnUntraced(function* (directory: string, generation: StateGeneration) {
   const { isForced } = yield* RebuildPolicy
   const local = Option.getOrThrow(yield* Effect.serviceOption(LocalStore))
-  const path = pathOf(directory, generation)
+  const path = StateEnvironmentLmdb.pathOf(directory, generation)
   const logPath = LmdbEnvironment.pathOf({ directory, environment: "log" })
   const verdict = yield* Effect.provideService(
     CrashProbe.guard({ path, logPath, isForced }),
@@ -47,20 +44,12 @@ export const guard = Effect.fnUntraced(function* (directory: string, generation:
     local
   )
   const { refusal } = verdict
-  const refused =
-    refusal &&
-    new DataDirectoryFailure({
-      directory,
-      operation: `open ${refusal.environment}`,
-      cause: refusal.cause
-    })
+  const notOpened = (environment: "log" | "state", cause: Error) =>
+    new DataDirectoryFailure({ directory, operation: `open ${environment}`, cause })
+  const refused = refusal && notOpened(refusal.environment, refusal.cause)
   if (refused && refusal.environment === "log") return yield* refused
   const damaged = (reason: string) =>
-    new DataDirectoryFailure({
-      directory,
-      operation: "open state",
-      cause: LmdbFile.damaged(LmdbFile.dataFileOf(path), reason)
-    })
+    notOpened("state", LmdbFile.damaged(LmdbFile.dataFileOf(path), reason))
   // Otherwise the opening would create an empty state, and a rebuild would fill it.
   const isUnmounted =
     !isForced &&
@@ -71,7 +60,7 @@ export const guard = Effect.fnUntraced(function* (directory: string, generation:
     const cause = new Error(
       `${path} is missing. Mount its disk; if the state is lost, start the node once with --rebuild-state`
     )
-    return yield* new DataDirectoryFailure({ directory, operation: "open state", cause })
+    return yield* notOpened("state", cause)
   }
   const open = <A, E>(opening: Effect.Effect<A, E>): Effect.Effect<Result.Result<A, Damage>, E> => {
     if (refused !== undefined) return Effect.succeed(Result.fail(refused))
@@ -98,7 +87,7 @@ export function scansOf(
     walkRisk: () => risk,
     scanning: (scan) =>
       Effect.suspend(() => {
-        const path = pathOf(directory, generation())
+        const path = StateEnvironmentLmdb.pathOf(directory, generation())
         Underway.begin(path, "scan")
         return Effect.onExit(scan, (exit) =>
           Effect.sync(() => {
@@ -116,7 +105,7 @@ export const noteStaging = (
   generation: StateGeneration,
   step: "begin" | "end"
 ): void => {
-  const path = pathOf(directory, generation)
+  const path = StateEnvironmentLmdb.pathOf(directory, generation)
   if (step === "begin") Underway.begin(path, "staging")
   else Underway.end(path, "staging")
   Result.try(() => LmdbFile.syncDirectory(path))
@@ -130,7 +119,7 @@ export const setAside = (
   Effect.tryPromise({
     try: async () => {
       const aside = join(directory, "state", asideName)
-      const from = LmdbFile.dataFileOf(pathOf(directory, generation))
+      const from = LmdbFile.dataFileOf(StateEnvironmentLmdb.pathOf(directory, generation))
       const to = LmdbFile.dataFileOf(aside)
       if (!existsSync(aside)) OwnerOnly.makeDirectory(aside)
       // Some file systems have no hard links.

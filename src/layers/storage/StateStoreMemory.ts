@@ -36,14 +36,8 @@ export const layer = (options: {
     Effect.gen(function* () {
       const { disk, groupId = 0 as GroupId } = options
       const { generation } = (yield* RaftLogStore).snapshotPointer()
-      if (!disk.openState(generation)) {
-        const cause = new Error(`the state of generation ${generation} is missing`)
-        return yield* new DataDirectoryFailure({
-          directory: "(memory)",
-          operation: "open state",
-          cause
-        })
-      }
+      if (!disk.openState(generation))
+        return yield* notOpened(new Error(`the state of generation ${generation} is missing`))
       const file = Result.try(() => new MemoryFile(disk.state, groupId))
       const damage = Result.isFailure(file) ? file.failure : undefined
       if (damage !== undefined && !(damage instanceof RecordCorrupted))
@@ -57,19 +51,16 @@ export const layer = (options: {
     })
   )
 
+const notOpened = (cause: Error): DataDirectoryFailure =>
+  new DataDirectoryFailure({ directory: "(memory)", operation: "open state", cause })
+
 const conditionOf = (
   disk: VolatileDisk,
   damage: RecordCorrupted | undefined
 ): StateCondition["Service"] => ({
   walkRisk: () => undefined,
   scanning: (scan) => scan,
-  failure: disk.state.isLost
-    ? new DataDirectoryFailure({
-        directory: "(memory)",
-        operation: "open state",
-        cause: new FileDamaged("the state file is lost")
-      })
-    : damage,
+  failure: disk.state.isLost ? notOpened(new FileDamaged("the state file is lost")) : damage,
   setAside: Effect.sync(() => {
     disk.asideState = disk.state
   })
