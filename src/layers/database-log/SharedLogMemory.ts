@@ -54,7 +54,28 @@ const pageEntriesMax = 1_000
 
 function make({ database, log }: Options): Log {
   Rules.checkName(log)
-  const { commit, look: readLog } = makeOperations(database, log)
+  /** Injected faults become `SharedLogUnavailable`. */
+  const attempt = <A>(operation: string, body: () => A) =>
+    Effect.try({ try: body, catch: (cause) => new SharedLogUnavailable({ log, operation, cause }) })
+  const readLog = (operation: string) => attempt(operation, () => database.read(log))
+  /** Commits the state that `change` returns. `change` can also return the unchanged state, or an error. */
+  const commit = <E extends SharedLogFenced | SharedLogInUse | SharedLogRolledBack>(
+    operation: string,
+    change: (stored: StoredLog) => StoredLog | E
+  ): Effect.Effect<StoredLog, E | SharedLogUnavailable> =>
+    Effect.flatMap(
+      readLog(operation),
+      (stored): Effect.Effect<StoredLog, E | SharedLogUnavailable> => {
+        const newState = change(stored)
+        if (newState instanceof Error) return Effect.fail(newState)
+        if (newState === stored) return Effect.succeed(stored)
+        return attempt(operation, () => {
+          database.write(log, newState)
+          return newState
+        })
+      }
+    )
+
   const read: Log["read"] = ({ after, bytesMax }) =>
     Effect.flatMap(readLog("read"), ({ entries, head }) => {
       const termThere = entries.at(after.index)?.term
@@ -121,34 +142,6 @@ function make({ database, log }: Options): Log {
         )
       )
   }
-}
-
-/** Builds the read and commit operations. Injected faults become `SharedLogUnavailable`. */
-function makeOperations(database: MemoryDatabase, log: string) {
-  const attempt = <A>(operation: string, body: () => A) =>
-    Effect.mapError(
-      Effect.try({ try: body, catch: (cause) => cause }),
-      (cause) => new SharedLogUnavailable({ log, operation, cause })
-    )
-  const readLog = (operation: string) => attempt(operation, () => database.read(log))
-  /** Commits the state that `change` returns. `change` can also return the unchanged state, or an error. */
-  const commit = <E extends SharedLogFenced | SharedLogInUse | SharedLogRolledBack>(
-    operation: string,
-    change: (stored: StoredLog) => StoredLog | E
-  ): Effect.Effect<StoredLog, E | SharedLogUnavailable> =>
-    Effect.flatMap(
-      readLog(operation),
-      (stored): Effect.Effect<StoredLog, E | SharedLogUnavailable> => {
-        const newState = change(stored)
-        if (newState instanceof Error) return Effect.fail(newState)
-        if (newState === stored) return Effect.succeed(stored)
-        return attempt(operation, () => {
-          database.write(log, newState)
-          return newState
-        })
-      }
-    )
-  return { commit, look: readLog }
 }
 
 function applyLead(log: string, stored: StoredLog, lead: Lead) {
