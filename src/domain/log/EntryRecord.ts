@@ -25,7 +25,8 @@ export const overheadBytes = 13
 
 const headerBytes = 9
 const checksumBytes = 4
-const kinds = ["normal", "noop", "membership", "registration"] as const
+/** In the order of their codes, which begin at 1. A log in a database stores the same codes. */
+export const kinds = ["normal", "noop", "membership", "registration"] as const
 const labelChecksum = crc32("sealog/entry")
 
 /** Copies the entry's data into a record, with one allocation. */
@@ -62,7 +63,7 @@ export function decode(
   return Result.succeed({ term, index, kind, data: bytes.subarray(headerBytes, end) })
 }
 
-const codeOf = (kind: EntryKind): number => kinds.indexOf(kind) + 1
+export const codeOf = (kind: EntryKind): number => kinds.indexOf(kind) + 1
 
 function checksumOf(groupId: GroupId, index: LogIndex, record: Buffer): number {
   const place = ByteWriter.allocate(10).u16(groupId).u64(index).done()

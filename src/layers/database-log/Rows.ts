@@ -1,15 +1,12 @@
 /** Decodes the rows that the statements of `SharedLogSql` return (SPEC §25). */
 import type { LogIndex, Term } from "../../domain/Ids.ts"
 import { invariant } from "../../domain/Invariant.ts"
-import type { Entry, EntryKind } from "../../domain/raft/Entry.ts"
+import { kinds } from "../../domain/log/EntryRecord.ts"
+import type { Entry } from "../../domain/raft/Entry.ts"
 import type { Position } from "../../domain/raft/Position.ts"
 import type { Head } from "../../services/database-log/SharedLog.ts"
 import { type Found, newHead } from "./Rules.ts"
 import type { Row } from "./StatementRunner.ts"
-
-const kinds: ReadonlyArray<EntryKind> = ["normal", "noop", "membership", "registration"]
-
-export const codeOf = (kind: EntryKind): number => kinds.indexOf(kind) + 1
 
 /** The decoded table row that describes one log: its head, its count of appends, and its snapshot. */
 export interface Stored extends Found {

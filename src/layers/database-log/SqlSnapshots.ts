@@ -6,9 +6,9 @@
  * Proof: `test/contracts/SharedLogSnapshots.ts`, `test/layers/database-log/LateStatements.test.ts`.
  */
 import * as Effect from "effect/Effect"
-import * as Option from "effect/Option"
 import * as Semaphore from "effect/Semaphore"
 import * as Stream from "effect/Stream"
+import { ByteQueue } from "../../domain/bytes/ByteQueue.ts"
 import { SharedLogTrimmed } from "../../domain/database-log/Errors.ts"
 import { kibibyte } from "../../domain/Limits.ts"
 import type * as Position from "../../domain/raft/Position.ts"
@@ -150,13 +150,8 @@ const makeSnapshot = (log: string, ask: Ask, statements: Statements): Log["snaps
       : {
           at: snapshot.at,
           size: snapshot.pieces * pieceBytes,
-          bytes: Stream.paginate(0, (number) =>
-            number === snapshot.pieces
-              ? Effect.succeed([[], Option.none<number>()] as const)
-              : Effect.map(
-                  pieceOf(snapshot, number),
-                  (piece) => [[piece], Option.some(number + 1)] as const
-                )
+          bytes: Stream.mapEffect(Stream.range(0, snapshot.pieces - 1), (number) =>
+            pieceOf(snapshot, number)
           )
         }
   )
@@ -165,23 +160,14 @@ const makeSnapshot = (log: string, ask: Ask, statements: Statements): Log["snaps
 /** Rechunks the stream into pieces of `pieceBytes`. */
 const inPieces = <E>(bytes: Stream.Stream<Uint8Array, E>): Stream.Stream<Uint8Array, E> =>
   Stream.suspend(() => {
-    let chunks: Array<Uint8Array> = []
-    let size = 0
+    const waiting = new ByteQueue()
     const take = (chunk: Uint8Array): ReadonlyArray<Uint8Array> => {
-      chunks.push(chunk)
-      size += chunk.length
-      if (size < pieceBytes) return []
-      const buffer = Buffer.concat(chunks)
-      const wholePiecesBytes = size - (size % pieceBytes)
-      const rest = Buffer.from(buffer.subarray(wholePiecesBytes))
-      chunks = [rest]
-      size = rest.length
-      return Array.from({ length: wholePiecesBytes / pieceBytes }, (_, nth) =>
-        buffer.subarray(nth * pieceBytes, (nth + 1) * pieceBytes)
-      )
+      waiting.push(chunk)
+      const length = Math.floor(waiting.length / pieceBytes)
+      return Array.from({ length }, () => waiting.take(pieceBytes))
     }
     const last = Stream.suspend(() =>
-      size === 0 ? Stream.empty : Stream.make(Buffer.concat(chunks))
+      waiting.length === 0 ? Stream.empty : Stream.make(waiting.take(waiting.length))
     )
     return Stream.concat(
       Stream.flatMap(bytes, (chunk) => Stream.fromIterable(take(chunk))),
