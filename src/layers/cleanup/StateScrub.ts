@@ -15,7 +15,7 @@ import type * as Scope from "effect/Scope"
 import * as ReplicatedState from "../../domain/apply/ReplicatedState.ts"
 import type { RecordCorrupted } from "../../domain/bytes/Errors.ts"
 import type { NodeStopped, SpaceLow } from "../../domain/engine/Errors.ts"
-import type { GroupId, StateGeneration } from "../../domain/Ids.ts"
+import type { GroupId } from "../../domain/Ids.ts"
 import * as Limits from "../../domain/Limits.ts"
 import * as CopyCheck from "../../domain/snapshot/CopyCheck.ts"
 import type { StateDamaged } from "../../domain/snapshot/Errors.ts"
@@ -40,6 +40,8 @@ const instalmentBytes = Limits.mebibyte
 export interface Replaced {
   readonly _tag: "Replaced"
 }
+
+const replaced = Effect.fail<Replaced>({ _tag: "Replaced" })
 
 type Failure =
   | DataDirectoryFailure
@@ -101,24 +103,6 @@ const copyBulk = Effect.fnUntraced(function* (
   }
 })
 
-/** Copies the remaining rows and installs the copy. The engine is paused, so the state cannot change. */
-const finishCopy = Effect.fnUntraced(function* (
-  copy: StateCopy,
-  staging: Staging,
-  sourceGeneration: StateGeneration,
-  verifyCopy: (reader: StateReader) => void
-) {
-  const log = yield* RaftLogStore
-  const store = yield* StateStore
-  if (log.snapshotPointer().generation !== sourceGeneration || !staging.isFirst()) {
-    return yield* Effect.fail<Replaced>({ _tag: "Replaced" })
-  }
-  while (copy.notedCount > 0) yield* staging.write(yield* read(() => copy.again()))
-  const reader = yield* staging.complete
-  yield* read(() => verifyCopy(reader))
-  yield* store.install(staging, log.replaceState(staging.generation))
-})
-
 type Refusal = DataDirectoryFailure | Replaced | SpaceLow | StateDamaged
 
 const asResult = (failure: Refusal): Effect.Effect<Result.Result<void, Refusal>> =>
@@ -139,6 +123,7 @@ export const renew = Effect.fnUntraced(function* (
   const log = yield* RaftLogStore
   const store = yield* StateStore
   const { generation: sourceGeneration } = log.snapshotPointer()
+  const isReplaced = () => log.snapshotPointer().generation !== sourceGeneration
   if (verify !== undefined) yield* requireWhole
   const staging = yield* store.stage
   if (isFreeing) staging.markFreeing?.()
@@ -157,21 +142,21 @@ export const renew = Effect.fnUntraced(function* (
   // While a snapshot is being installed, its rows may not match the applied state that `verify` uses.
   yield* Effect.catchIf(
     bulk,
-    ({ _tag }) => _tag === "StateDamaged" && log.snapshotPointer().generation !== sourceGeneration,
-    () => Effect.fail<Replaced>({ _tag: "Replaced" })
+    ({ _tag }) => _tag === "StateDamaged" && isReplaced(),
+    () => replaced
   )
-  const rest = finishCopy(copy, staging, sourceGeneration, verifyMetadata).pipe(
-    Effect.provideService(RaftLogStore, log),
-    Effect.provideService(StateStore, store),
+  /** Copies the remaining rows and installs the copy. The engine is paused, so the state cannot change. */
+  const rest = Effect.gen(function* () {
+    if (isReplaced() || !staging.isFirst()) return yield* replaced
+    while (copy.notedCount > 0) yield* staging.write(yield* read(() => copy.again()))
+    const reader = yield* staging.complete
+    yield* read(() => verifyMetadata(reader))
+    yield* store.install(staging, log.replaceState(staging.generation))
+  }).pipe(
     // `betweenRounds` stops the node if its effect fails. Only a failed write should stop the node, so return
     // the other failures as values.
     Effect.map((): Result.Result<void, Refusal> => Result.void),
-    Effect.catchTags({
-      DataDirectoryFailure: asResult,
-      Replaced: asResult,
-      SpaceLow: asResult,
-      StateDamaged: asResult
-    })
+    Effect.catchTag(["DataDirectoryFailure", "Replaced", "SpaceLow", "StateDamaged"], asResult)
   )
   yield* Effect.flatMap(betweenRounds(rest), Effect.fromResult)
 }, Effect.scoped)
