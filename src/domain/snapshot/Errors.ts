@@ -1,4 +1,6 @@
 /** The errors for an unusable snapshot (SPEC §16). */
+
+import * as Result from "effect/Result"
 import * as Schema from "effect/Schema"
 import * as CacheAdvice from "../CacheAdvice.ts"
 import * as ReadableError from "../ReadableError.ts"
@@ -47,6 +49,9 @@ export class SnapshotCorrupted extends ReadableError.WithSchema<SnapshotCorrupte
     return `${problem}; use another snapshot, or fetch this one again${rescue}`
   }
 }
+
+export const corrupted = (reason: SnapshotCorrupted["reason"]) =>
+  Result.fail(new SnapshotCorrupted({ reason }))
 
 /** The snapshot has a format that this release cannot read. Upgrade Sealog, and try again. */
 export class SnapshotVersionUnknown extends ReadableError.WithSchema<SnapshotVersionUnknown>()(

@@ -37,7 +37,7 @@ import * as Envelope from "../encryption/Envelope.ts"
 import type { ClusterId, GroupId, KeyId, LogIndex, Revision } from "../Ids.ts"
 import * as Limits from "../Limits.ts"
 import * as Level from "../level/Level.ts"
-import { SnapshotCorrupted, SnapshotVersionUnknown } from "./Errors.ts"
+import { corrupted, SnapshotCorrupted, SnapshotVersionUnknown } from "./Errors.ts"
 import * as SnapshotProof from "./SnapshotProof.ts"
 import { cutChunk } from "./SnapshotStream.ts"
 
@@ -292,6 +292,3 @@ function decodeHead(level: number, bytes: Buffer): Result.Result<Head, SnapshotC
   if (slotCount > 0 && slot === undefined) return corrupted("slotUnknown")
   return Result.succeed({ level, clusterId, savedAtMillis, index, revision, slot, origin })
 }
-
-const corrupted = (reason: SnapshotCorrupted["reason"]): Result.Result<never, SnapshotCorrupted> =>
-  Result.fail(new SnapshotCorrupted({ reason }))

@@ -16,7 +16,7 @@ import { asBuffer, ByteReader } from "../bytes/ByteReader.ts"
 import { ByteWriter } from "../bytes/ByteWriter.ts"
 import type { LogIndex } from "../Ids.ts"
 import { invariant } from "../Invariant.ts"
-import { SnapshotCorrupted, SnapshotVersionUnknown } from "./Errors.ts"
+import { corrupted, type SnapshotCorrupted, SnapshotVersionUnknown } from "./Errors.ts"
 
 export interface SnapshotHeader {
   /** The applied index of the snapshot; at least 1. */
@@ -98,6 +98,3 @@ function decodeFields(
     ? corrupted("notCanonical")
     : Result.succeed({ header: header.success, bodyFrom })
 }
-
-const corrupted = (reason: SnapshotCorrupted["reason"]): Result.Result<never, SnapshotCorrupted> =>
-  Result.fail(new SnapshotCorrupted({ reason }))

@@ -29,7 +29,7 @@ import type { Term } from "../Ids.ts"
 import { invariant } from "../Invariant.ts"
 import * as Limits from "../Limits.ts"
 import { keyBytesMax, type Row, type Table } from "../state/StateTransaction.ts"
-import { SnapshotCorrupted, type SnapshotVersionUnknown } from "./Errors.ts"
+import { corrupted, type SnapshotCorrupted, type SnapshotVersionUnknown } from "./Errors.ts"
 import * as SnapshotHeader from "./SnapshotHeader.ts"
 
 /** The position in the log that a snapshot represents. */
@@ -250,6 +250,3 @@ function checksumOf(header: Buffer, number: number, payload: Buffer): number {
   place.writeUInt32BE(number)
   return crc32(payload, crc32(place, crc32(header, labelChecksum)))
 }
-
-const corrupted = (reason: SnapshotCorrupted["reason"]): Result.Result<never, SnapshotCorrupted> =>
-  Result.fail(new SnapshotCorrupted({ reason }))
