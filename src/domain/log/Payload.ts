@@ -94,27 +94,13 @@ export type Payload =
   | KeyDates.DateKeys
   | ExpireCommand.Expire
 
-const opcodes = {
-  request: 0x00,
-  batch: 0x01,
-  session: 0x06,
-  level: Level.opcode,
-  revision: RevisionCommand.opcode,
-  access: AccessCommands.opcode,
-  reseal: RewriteCommand.opcode,
-  purge: PurgeCommand.opcode,
-  history: HistoryCommand.opcode,
-  lease: LeaseCommand.opcode,
-  keyDates: KeyDates.opcode,
-  expiry: ExpireCommand.opcode,
-  ...Command.opcodes
-} as const
+const opcodes = { request: 0x00, batch: 0x01, session: 0x06 } as const
 /**
  * The opcodes of the encryption and level commands. The audit uses this list to recognize log entries that
  * hold no user data.
  */
 export const clusterOpcodes: ReadonlyArray<number> = [
-  opcodes.level,
+  Level.opcode,
   ...Object.values(Command.opcodes)
 ]
 const subTags = { open: 1, expire: 2 } as const
@@ -199,28 +185,28 @@ export function decode(body: Uint8Array): Result.Result<Payload, Malformed | Unk
       return decodeBatch(body)
     case opcodes.session:
       return decodeSession(body)
-    case opcodes.level:
+    case Level.opcode:
       // If this release does not know the requested level, a later release wrote the command.
       return body[2] !== undefined && body[2] > Level.newest
-        ? Result.fail(new UnknownOpcode({ opcode: opcodes.level, subTag: body[2] }))
+        ? Result.fail(new UnknownOpcode({ opcode: Level.opcode, subTag: body[2] }))
         : Level.decode(body)
-    case opcodes.revision:
+    case RevisionCommand.opcode:
       return RevisionCommand.decode(body)
-    case opcodes.access:
+    case AccessCommands.opcode:
       return body[1] === undefined || AccessCommands.isKnown(body[1])
         ? AccessCommands.decode(body)
-        : Result.fail(new UnknownOpcode({ opcode: opcodes.access, subTag: body[1] }))
-    case opcodes.reseal:
+        : Result.fail(new UnknownOpcode({ opcode: AccessCommands.opcode, subTag: body[1] }))
+    case RewriteCommand.opcode:
       return RewriteCommand.decode(body)
-    case opcodes.purge:
+    case PurgeCommand.opcode:
       return PurgeCommand.decode(body)
-    case opcodes.history:
+    case HistoryCommand.opcode:
       return HistoryCommand.decode(body)
-    case opcodes.lease:
+    case LeaseCommand.opcode:
       return LeaseCommand.decode(body)
-    case opcodes.expiry:
+    case ExpireCommand.opcode:
       return ExpireCommand.decode(body)
-    case opcodes.keyDates:
+    case KeyDates.opcode:
       return KeyDates.decodeCommand(body)
     default:
       return Command.decode(body)
