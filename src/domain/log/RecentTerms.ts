@@ -6,6 +6,7 @@
 import type { LogIndex } from "../Ids.ts"
 import type { LogReader } from "../raft/LogReader.ts"
 import * as Position from "../raft/Position.ts"
+import { countOf } from "../state/SortedMap.ts"
 
 type Log = Pick<LogReader, "firstIndex" | "lastIndex" | "term">
 
@@ -19,13 +20,8 @@ export function indexBefore(log: Log, termCount: number): LogIndex {
   for (let count = 0; count < termCount; count++) {
     const term = log.term(index)
     if (log.term(compacted) === term) return Position.noIndex
-    let earlier = compacted
-    while (index - earlier > 1) {
-      const middle = Math.floor((earlier + index) / 2) as LogIndex
-      if (log.term(middle) === term) index = middle
-      else earlier = middle
-    }
-    index = earlier
+    const isEarlier = (at: number) => log.term(Position.plus(compacted, at)) !== term
+    index = Position.plus(compacted, countOf(index - compacted, isEarlier) - 1)
   }
   return index
 }
