@@ -234,18 +234,42 @@ const makeGenerations = (
 ): Pick<StateStore["Service"], "stage" | "install"> => {
   let newest: StateGeneration = disk.generation
   /** The staged states that may still be installed, and whether each is complete. */
-  const staged = new Map<Staging, Progress>()
+  const staged = new Map<Staging, { readonly file: MemoryFile; isComplete: boolean }>()
   return {
     stage: Effect.gen(function* () {
       newest = (newest + 1) as StateGeneration
       const generation = newest
       const state = yield* writing.unlessRefused("stage", () => disk.stageState(generation))
-      const progress = { state, file: new MemoryFile(state, files.groupId), isComplete: false }
-      progress.file.unlock((keyId) => files.keys(keyId))
+      const file = new MemoryFile(state, files.groupId)
+      file.unlock((keyId) => files.keys(keyId))
+      const progress = { file, isComplete: false }
+      let batch = new Changes()
+      const writeBatch = () => {
+        const changes = batch
+        batch = new Changes()
+        file.write(changes, () => keep(state, changes))
+      }
       const staging: Staging = {
         generation,
         isFirst: () => [...staged.keys()].every((other) => other.generation >= generation),
-        ...writesOf(progress, writing)
+        begunAt: (index) => {
+          state.writtenAnew = index
+        },
+        unlock: (keys) => file.unlock(keys),
+        write: (rows) =>
+          writing.unlessRefused("stage", () => {
+            invariant(!progress.isComplete, "nothing is added to a complete state")
+            const changes = changesOf(rows)
+            file.file.observeCopied(changes)
+            batch.add(changes)
+            if (batch.count >= firstBatchCount) writeBatch()
+          }),
+        complete: writing.unlessRefused("stage", () => {
+          writeBatch()
+          state.flush()
+          progress.isComplete = true
+          return file.file.reader
+        })
       }
       staged.set(staging, progress)
       yield* Effect.addFinalizer(() =>
@@ -274,44 +298,5 @@ const makeGenerations = (
           [...staged.keys()].map(({ generation }) => generation)
         )
       }).pipe(Effect.uninterruptible)
-  }
-}
-
-interface Progress {
-  readonly state: VolatileState
-  readonly file: MemoryFile
-  isComplete: boolean
-}
-
-function writesOf(
-  progress: Progress,
-  writing: Writing
-): Pick<Staging, "begunAt" | "unlock" | "write" | "complete"> {
-  const { file, state } = progress
-  let batch = new Changes()
-  const writeBatch = () => {
-    const changes = batch
-    batch = new Changes()
-    file.write(changes, () => keep(state, changes))
-  }
-  return {
-    begunAt: (index) => {
-      state.writtenAnew = index
-    },
-    unlock: (keys) => file.unlock(keys),
-    write: (rows) =>
-      writing.unlessRefused("stage", () => {
-        invariant(!progress.isComplete, "nothing is added to a complete state")
-        const changes = changesOf(rows)
-        file.file.observeCopied(changes)
-        batch.add(changes)
-        if (batch.count >= firstBatchCount) writeBatch()
-      }),
-    complete: writing.unlessRefused("stage", () => {
-      writeBatch()
-      state.flush()
-      progress.isComplete = true
-      return file.file.reader
-    })
   }
 }
