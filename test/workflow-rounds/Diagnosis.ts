@@ -3,12 +3,8 @@ import * as Effect from "effect/Effect"
 import type * as NodeProcess from "../../scripts/processes/NodeProcess.ts"
 import type { Request } from "../../src/layers/effect-cluster/MessageRecords.ts"
 import * as MessageRecords from "../../src/layers/effect-cluster/MessageRecords.ts"
-import {
-  bytesOf,
-  decodeJson,
-  makeEntries,
-  textOf
-} from "../../src/layers/effect-cluster/Records.ts"
+import { bytesOf, decodeJson, entriesOf, textOf } from "../../src/layers/effect-cluster/Records.ts"
+import { KvStore } from "../../src/services/requests/KvStore.ts"
 import type { Event } from "./Journal.ts"
 
 export type Process = NodeProcess.Running & { readonly name: string; readonly port: number }
@@ -49,8 +45,8 @@ const outputOf = Effect.fnUntraced(function* ({ end, ended, kill, name, port }: 
 })
 
 const storeLines = Effect.gen(function* () {
-  const entries = yield* makeEntries
-  const all = (yield* entries({ _tag: "Prefix", prefix: bytesOf("cluster/") })).entries
+  const store = yield* KvStore
+  const all = (yield* entriesOf(store, { _tag: "Prefix", prefix: bytesOf("cluster/") })).entries
   const keys = MessageRecords.keysUnder("cluster/message/")
   const values = new Map(all.map(({ key, value }) => [textOf(key), textOf(value)]))
   const messages = all

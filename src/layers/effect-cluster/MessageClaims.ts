@@ -10,7 +10,7 @@
  * Proof: `test/layers/effect-cluster/SealogMessageStorage.test.ts`.
  */
 import type * as Envelope from "effect/cluster/Envelope"
-import type { AddressParts, Place } from "./MessageRecords.ts"
+import type { Address, AddressParts, Place } from "./MessageRecords.ts"
 import * as MessageRecords from "./MessageRecords.ts"
 
 /**
@@ -24,8 +24,6 @@ interface Claim {
   /** The delivery times of the request and of its control messages, by envelope id. */
   readonly givenAt: Map<string, number>
 }
-
-type Address = Envelope.PartialRequestEncoded["address"]
 
 export const idOf = (envelope: Envelope.Encoded): string =>
   envelope._tag === "Request" ? envelope.requestId : envelope.id

@@ -16,8 +16,7 @@ import * as Effect from "effect/Effect"
 import type { Compare } from "../../domain/kv/Txn.ts"
 import * as Limits from "../../domain/Limits.ts"
 import * as ReadableError from "../../domain/ReadableError.ts"
-import { KvStore } from "../../services/requests/KvStore.ts"
-import type { Keys } from "./MessageRecords.ts"
+import type { Parts } from "./MessageParts.ts"
 import { decodeJson, encodeJson, putJson } from "./Records.ts"
 import * as Writes from "./Writes.ts"
 
@@ -84,47 +83,43 @@ export function split(reply: Reply.Encoded, json: Uint8Array): Split {
  * inside `withTransaction`, because the pieces would not fit in one transaction. Returns the conditions under
  * which the caller may then write the `Head`, or `undefined` if a condition failed.
  */
-export const makeWrite = Effect.fnUntraced(function* (keys: Keys) {
-  const store = yield* KvStore
-  return Effect.fnUntraced(function* (
-    reply: Reply.Encoded,
-    { pieces }: Split,
-    guards: ReadonlyArray<Compare>
-  ) {
-    const compares = [...guards]
-    const sequence = reply._tag === "Chunk" ? reply.sequence : undefined
-    for (const [index, bytes] of pieces.entries()) {
-      const key = keys.piece(reply.requestId, { sequence, index })
-      const piece: Piece = { id: reply.id, base64: Buffer.from(bytes).toString("base64") }
-      // If a concurrent writer has overwritten one of the earlier pieces, this transaction's conditions fail.
-      const { revision, succeeded } = yield* store.txn({
-        compares: [...compares],
-        onSuccess: [putJson(key, piece)],
-        onFailure: []
-      })
-      if (!succeeded) return undefined
-      compares.push({ _tag: "Revision", key, operator: "equal", revision })
-    }
-    return compares
-  })
+export const write = Effect.fnUntraced(function* (
+  { keys, store }: Parts,
+  reply: Reply.Encoded,
+  { pieces }: Split,
+  guards: ReadonlyArray<Compare>
+) {
+  const compares = [...guards]
+  const sequence = reply._tag === "Chunk" ? reply.sequence : undefined
+  for (const [index, bytes] of pieces.entries()) {
+    const key = keys.piece(reply.requestId, { sequence, index })
+    const piece: Piece = { id: reply.id, base64: Buffer.from(bytes).toString("base64") }
+    // If a concurrent writer has overwritten one of the earlier pieces, this transaction's conditions fail.
+    const put = { compares: [...compares], operations: [putJson(key, piece)] }
+    const { revision, succeeded } = yield* Writes.commit(store, put)
+    if (!succeeded) return undefined
+    compares.push({ _tag: "Revision", key, operator: "equal", revision })
+  }
+  return compares
 })
 
 /** Decodes a stored reply of any size. Returns `undefined` if the reply was removed during the read. */
-export const makeRead = Effect.fnUntraced(function* (keys: Keys) {
-  const { get } = yield* Writes.make
-  return Effect.fnUntraced(function* (requestId: string, stored: StoredReply) {
-    const record = decodeJson<Reply.Encoded | Head>(stored)
-    if (!("pieces" in record)) return record
-    const pieces: Array<Uint8Array> = []
-    for (let index = 0; index < record.pieces.count; index++) {
-      const piece = yield* get(keys.piece(requestId, { sequence: record.sequence, index }))
-      if (piece === undefined) break
-      pieces.push(Buffer.from(decodeJson<Piece>(piece).base64, "base64"))
-    }
-    const value = Buffer.concat(pieces)
-    if (hash(value) === record.pieces.digest) return decodeJson<Reply.Encoded>({ value })
-    const head = yield* get(stored.key)
-    if (head === undefined || head.revision !== stored.revision) return undefined
-    return yield* new ReplyDamaged({ requestId })
-  })
+export const read = Effect.fnUntraced(function* (
+  { get, keys }: Parts,
+  requestId: string,
+  stored: StoredReply
+) {
+  const record = decodeJson<Reply.Encoded | Head>(stored)
+  if (!("pieces" in record)) return record
+  const pieces: Array<Uint8Array> = []
+  for (let index = 0; index < record.pieces.count; index++) {
+    const piece = yield* get(keys.piece(requestId, { sequence: record.sequence, index }))
+    if (piece === undefined) break
+    pieces.push(Buffer.from(decodeJson<Piece>(piece).base64, "base64"))
+  }
+  const value = Buffer.concat(pieces)
+  if (hash(value) === record.pieces.digest) return decodeJson<Reply.Encoded>({ value })
+  const head = yield* get(stored.key)
+  if (head === undefined || head.revision !== stored.revision) return undefined
+  return yield* new ReplyDamaged({ requestId })
 })

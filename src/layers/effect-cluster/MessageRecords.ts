@@ -20,7 +20,7 @@ export interface Request {
   readonly deliverAt: number | null
 }
 
-type Control = Exclude<Envelope.Encoded, Envelope.PartialRequestEncoded>
+export type Control = Exclude<Envelope.Encoded, Envelope.PartialRequestEncoded>
 
 /** Shard, type and id of an entity. */
 export type AddressParts = readonly [shardId: string, entityType: string, entityId: string]
@@ -35,7 +35,7 @@ export interface Pending {
 export type Exit = Reply.WithExitEncoded
 export type Chunk = Reply.ChunkEncoded
 
-type Address = Envelope.PartialRequestEncoded["address"]
+export type Address = Envelope.PartialRequestEncoded["address"]
 
 const idText = (id: string): string => id.padStart(20, "0")
 

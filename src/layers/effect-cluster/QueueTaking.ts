@@ -23,7 +23,7 @@ import type * as SharedLease from "../locks/SharedLease.ts"
 import * as RunningClock from "../runtime/RunningClock.ts"
 import type { QueueContention } from "./QueueContention.ts"
 import type { Item, Keys, Place } from "./QueueRecords.ts"
-import { decodeJson, encodeJson, exists, makeEntries, putJson, remove } from "./Records.ts"
+import { decodeJson, encodeJson, entriesOf, exists, putJson, remove } from "./Records.ts"
 import * as Writes from "./Writes.ts"
 
 /** An item that this program has taken, with the lease that holds it. */
@@ -112,7 +112,6 @@ function merge(
 const makeFindFree = Effect.fnUntraced(function* (keys: Keys) {
   const store = yield* KvStore
   const clock = yield* Clock.Clock
-  const entries = yield* makeEntries
   /** Marks an item as failed if its final attempt reported no result, for example because of a crash. */
   const giveUp = Effect.fnUntraced(function* (queue: string, { place, placeKey }: FreeItem) {
     const entry = yield* store.get(keys.item(queue, place.itemName))
@@ -133,10 +132,8 @@ const makeFindFree = Effect.fnUntraced(function* (keys: Keys) {
    * yet, `millis` is the time until it is due.
    */
   return Effect.fnUntraced(function* (queue: string, timesMax: number, count: number) {
-    const marks = yield* entries(
-      { _tag: "Prefix", prefix: keys.allTaken(queue) },
-      { keysOnly: true }
-    )
+    const prefix = keys.allTaken(queue)
+    const marks = yield* entriesOf(store, { _tag: "Prefix", prefix }, { keysOnly: true })
     const takenKeys = new Set(marks.entries.map(({ key }) => keyText(key)))
     const { revision } = marks
     const now = clock.currentTimeMillisUnsafe()

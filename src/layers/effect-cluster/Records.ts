@@ -10,8 +10,10 @@ import type { Span } from "../../domain/kv/Span.ts"
 import type { Compare, Operation } from "../../domain/kv/Txn.ts"
 import * as Limits from "../../domain/Limits.ts"
 import * as ReadableError from "../../domain/ReadableError.ts"
-import { KvStore } from "../../services/requests/KvStore.ts"
+import type { KvStore } from "../../services/requests/KvStore.ts"
 import * as RunningClock from "../runtime/RunningClock.ts"
+
+export type Store = KvStore["Service"]
 
 const encoder = new TextEncoder()
 const decoder = new TextDecoder()
@@ -42,44 +44,44 @@ export const putJson = (key: Uint8Array, record: unknown): Operation => ({
 export const remove = (key: Uint8Array): Operation => ({ _tag: "Delete", key })
 
 /** Reads all entries of a span, page by page. Also returns the revision of the first page. */
-export const makeEntries = Effect.map(KvStore, (store) =>
-  Effect.fnUntraced(function* (span: Span, { keysOnly = false } = {}) {
-    const query = { span, limit: Limits.rangeEntriesMax, keysOnly }
-    let page = yield* store.range(query)
-    const { revision } = page
-    const entries = [...page.entries]
-    while (page.continuation !== undefined) {
-      page = yield* store.range({ ...query, continuation: page.continuation })
-      entries.push(...page.entries)
-    }
-    return { entries, revision }
-  })
-)
+export const entriesOf = Effect.fnUntraced(function* (
+  store: Store,
+  span: Span,
+  { keysOnly = false } = {}
+) {
+  const query = { span, limit: Limits.rangeEntriesMax, keysOnly }
+  let page = yield* store.range(query)
+  const { revision } = page
+  const entries = [...page.entries]
+  while (page.continuation !== undefined) {
+    page = yield* store.range({ ...query, continuation: page.continuation })
+    entries.push(...page.entries)
+  }
+  return { entries, revision }
+})
 
 /** Splits a list into batches of at most `Limits.transactionOperationsMax` items. */
 export const inLots = <A>(items: ReadonlyArray<A>): ReadonlyArray<ReadonlyArray<A>> =>
   Arr.chunksOf(items, Limits.transactionOperationsMax)
 
-/** Reads the values of many keys, in order, with as few requests as possible. */
-export const makeValuesOf = Effect.map(KvStore, (store) => {
-  const readBatch = (keys: ReadonlyArray<Uint8Array>, atLeast: Revision | undefined) => {
-    const gets = keys.map((key) => ({ _tag: "Get", key }) as const)
+/**
+ * Reads the values of many keys, in order, with as few requests as possible. `atLeast` is the revision of an
+ * earlier read. The values are at least that recent.
+ */
+export function valuesOf(store: Store, keys: ReadonlyArray<Uint8Array>, atLeast?: Revision) {
+  const readBatch = (batch: ReadonlyArray<Uint8Array>) => {
+    const gets = batch.map((key) => ({ _tag: "Get", key }) as const)
     return store.txn({ compares: [], onSuccess: gets, onFailure: [], atLeast }).pipe(
       Effect.map(({ results }) =>
         results.map((result) => (result._tag === "Found" ? result.found : undefined))
       ),
       Effect.catchTag("TxnReadTooLarge", () =>
-        Effect.forEach(keys, (key) => store.get(key, { atLeast }))
+        Effect.forEach(batch, (key) => store.get(key, { atLeast }))
       )
     )
   }
-  /** `atLeast` is the revision of an earlier read. The values are at least that recent. */
-  return (keys: ReadonlyArray<Uint8Array>, atLeast?: Revision) =>
-    Effect.map(
-      Effect.forEach(inLots(keys), (batch) => readBatch(batch, atLeast)),
-      (batches) => batches.flat()
-    )
-})
+  return Effect.map(Effect.forEach(inLots(keys), readBatch), (batches) => batches.flat())
+}
 
 /** The maximum number of attempts at a write, if concurrent writers keep causing conflicts. */
 export const attemptsMax = 32

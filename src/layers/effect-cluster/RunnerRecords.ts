@@ -19,13 +19,14 @@ import {
   Contended,
   decodeJson,
   encodeJson,
+  entriesOf,
   exists,
-  makeEntries,
-  makeValuesOf,
   putJson,
   remove,
   repeated,
-  textOf
+  type Store,
+  textOf,
+  valuesOf
 } from "./Records.ts"
 import { unchanged, type Write } from "./Writes.ts"
 
@@ -49,8 +50,27 @@ const emptyWrite: Write = { compares: [], operations: [] }
 export const make = Effect.fnUntraced(function* (prefix: string) {
   const store = yield* KvStore
   const keys = keysUnder(prefix)
-  const { allocate, list } = yield* makeListing(keys)
-  const update = yield* makeUpdate(keys)
+  const { allocate, list } = makeListing(store, keys)
+
+  /** Updates a record, and retries if another process writes the record first. */
+  const update = Effect.fnUntraced(function* <A, E>(
+    address: string,
+    plan: (record: RunnerRecord | undefined) => Effect.Effect<Write & { readonly result: A }, E>
+  ) {
+    const key = keys.runner(address)
+    for (let attempt = 0; attempt < attemptsMax; attempt++) {
+      const entry = yield* store.get(key)
+      const { compares, operations, result } = yield* plan(entry && recordOf(entry))
+      if (operations.length === 0) return result
+      const { succeeded } = yield* store.txn({
+        compares: [...unchanged(key, entry), ...compares],
+        onSuccess: operations,
+        onFailure: []
+      })
+      if (succeeded) return result
+    }
+    return yield* new Contended({ what: `the record of runner ${address}` })
+  })
 
   /**
    * Builds a write that frees the runner's machine number. The write has no operations if the number is no
@@ -115,37 +135,11 @@ export const make = Effect.fnUntraced(function* (prefix: string) {
   }
 })
 
-/** Updates a record, and retries if another process writes the record first. */
-const makeUpdate = (keys: Keys) =>
-  Effect.map(KvStore, (store) =>
-    Effect.fnUntraced(function* <A, E>(
-      address: string,
-      plan: (record: RunnerRecord | undefined) => Effect.Effect<Write & { readonly result: A }, E>
-    ) {
-      const key = keys.runner(address)
-      for (let attempt = 0; attempt < attemptsMax; attempt++) {
-        const entry = yield* store.get(key)
-        const { compares, operations, result } = yield* plan(entry && recordOf(entry))
-        if (operations.length === 0) return result
-        const { succeeded } = yield* store.txn({
-          compares: [...unchanged(key, entry), ...compares],
-          onSuccess: operations,
-          onFailure: []
-        })
-        if (succeeded) return result
-      }
-      return yield* new Contended({ what: `the record of runner ${address}` })
-    })
-  )
-
 const recordOf = decodeJson<RunnerRecord>
 
-const makeListing = Effect.fnUntraced(function* (keys: Keys) {
-  const store = yield* KvStore
-  const entriesOf = yield* makeEntries
-  const valuesOf = yield* makeValuesOf
+function makeListing(store: Store, keys: Keys) {
   const scan = (prefix: Uint8Array) =>
-    Effect.map(entriesOf({ _tag: "Prefix", prefix }), ({ entries }) =>
+    Effect.map(entriesOf(store, { _tag: "Prefix", prefix }), ({ entries }) =>
       entries.map((entry) => ({ entry, name: textOf(entry.key.subarray(prefix.length)) }))
     )
 
@@ -156,9 +150,8 @@ const makeListing = Effect.fnUntraced(function* (keys: Keys) {
   const list = Effect.gen(function* () {
     const rows = yield* scan(keys.runner(""))
     const records = rows.map(({ entry, name }) => ({ ...recordOf(entry), address: name, entry }))
-    const machines = yield* repeated(
-      valuesOf(records.map((record) => keys.machine(record.machineId)))
-    )
+    const machineKeys = records.map((record) => keys.machine(record.machineId))
+    const machines = yield* repeated(valuesOf(store, machineKeys))
     const holders = machines.map((machine) => machine && textOf(machine.value))
     const liveRunners: Array<RunnerRecord & { readonly address: string }> = []
     for (const [at, { entry, ...record }] of records.entries()) {
@@ -197,7 +190,7 @@ const makeListing = Effect.fnUntraced(function* (keys: Keys) {
   })
 
   return { allocate, list }
-})
+}
 
 class TooManyRunners extends ReadableError.Tagged("TooManyRunners") {
   override get message(): string {

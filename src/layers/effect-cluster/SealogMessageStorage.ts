@@ -18,8 +18,7 @@ import * as OptionArguments from "../decorators/OptionArguments.ts"
 import type { Options } from "./EncodedStorage.ts"
 import * as EncodedStorage from "./EncodedStorage.ts"
 import * as MessageReplies from "./MessageReplies.ts"
-import * as MessageRequests from "./MessageRequests.ts"
-import { repeated, TooLarge } from "./Records.ts"
+import { TooLarge } from "./Records.ts"
 
 export type { Options }
 
@@ -29,9 +28,8 @@ export type { Options }
  * by primary key also checks the entity's address.
  */
 const make = Effect.fnUntraced(function* (options: Options) {
-  const run = yield* EncodedStorage.makeRun
-  const storage = yield* MessageStorage.makeEncoded(yield* EncodedStorage.makeMethods(options, run))
-  const { find } = yield* MessageRequests.makeLookup(EncodedStorage.keysOf(options))
+  const { find, ...encoded } = yield* EncodedStorage.make(options)
+  const storage = yield* MessageStorage.makeEncoded(encoded)
   return MessageStorage.MessageStorage.of({
     ...storage,
     // The workflow engine retries a `PersistenceError` forever, but an oversized request can never be stored.
@@ -58,7 +56,7 @@ const make = Effect.fnUntraced(function* (options: Options) {
         return mustStop ? Effect.andThen(deliver, Effect.interrupt) : deliver
       }),
     requestIdForPrimaryKey: (target) =>
-      run("find a request", repeated(find(target, Envelope.primaryKeyByAddress(target)))).pipe(
+      find(target, Envelope.primaryKeyByAddress(target)).pipe(
         Effect.map(({ id }) => Option.map(Option.fromUndefinedOr(id), Snowflake.Snowflake))
       )
   })

@@ -38,10 +38,10 @@ import {
   decodeJson,
   encodeJson,
   exists,
-  makeValuesOf,
   putJson,
   remove,
-  TooLarge
+  TooLarge,
+  valuesOf
 } from "./Records.ts"
 import * as Writes from "./Writes.ts"
 
@@ -96,8 +96,8 @@ const makeEnqueue = Effect.fnUntraced(function* (keys: Keys) {
 })
 
 const makeOffer = Effect.fnUntraced(function* (keys: Keys) {
-  const { get, write } = yield* Writes.make
   const store = yield* KvStore
+  const { get, write } = Writes.make(store)
   const enqueue = yield* makeEnqueue(keys)
   return Effect.fnUntraced(function* (options: OfferOptions) {
     const { deduplicate, delay, element, id, name } = options
@@ -194,7 +194,6 @@ const makeGiveBack = Effect.fnUntraced(function* (keys: Keys) {
 const makeCleanup = Effect.fnUntraced(function* (keys: Keys) {
   const store = yield* KvStore
   const clock = yield* Clock.Clock
-  const valuesOf = yield* makeValuesOf
   return Effect.fnUntraced(function* (isFailed: boolean, timeToLive: Duration.Duration) {
     const until = clock.currentTimeMillisUnsafe() - Duration.toMillis(timeToLive)
     if (!(until >= 0)) return
@@ -207,7 +206,7 @@ const makeCleanup = Effect.fnUntraced(function* (keys: Keys) {
       const { entries } = yield* store.range({ span, limit: removalsMax / 2, keysOnly: true })
       if (entries.length === 0) return
       const itemKeys = entries.map(({ key }) => keys.itemOfOver(key))
-      const items = yield* valuesOf(itemKeys)
+      const items = yield* valuesOf(store, itemKeys)
       // A restore of keys can bring back the index key of an item that has been offered again since.
       const finishedKeys = itemKeys.filter((_, at) => {
         const over = items[at] && decodeJson<Item>(items[at]).over

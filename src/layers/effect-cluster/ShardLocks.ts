@@ -17,10 +17,10 @@ import {
   exists,
   failing,
   inLots,
-  makeValuesOf,
   remove,
   repeated,
-  textOf
+  textOf,
+  valuesOf
 } from "./Records.ts"
 import * as RunnerLeases from "./RunnerLeases.ts"
 import * as Writes from "./Writes.ts"
@@ -30,22 +30,52 @@ interface ShardLease extends RunnerLeases.Lease {
 }
 
 export const make = Effect.fnUntraced(function* (prefix: string) {
+  const store = yield* KvStore
   const leases = yield* makeShardLeases
   const keyOf = (shardId: string) => bytesOf(`${prefix}shard/${shardId}`)
 
-  const valuesOf = yield* makeValuesOf
   /** Returns the shards that this runner holds under a live lease, and the shards that are free. */
   const readLocks = Effect.fnUntraced(function* (address: string, shardIds: ReadonlyArray<string>) {
     const ownLeaseIds = new Set(leases.of(address).map(({ leaseId }) => leaseId as string))
     const sentAtMillis = leases.nowMillis()
-    const values = yield* repeated(valuesOf(shardIds.map(keyOf)))
+    const values = yield* repeated(valuesOf(store, shardIds.map(keyOf)))
     const held = shardIds.filter((_, at) =>
       ownLeaseIds.has(values[at] ? textOf(values[at].value) : "")
     )
     leases.memoryOf(address).seen(held, sentAtMillis)
     return { held, free: shardIds.filter((_, at) => values[at] === undefined) }
   })
-  const release = yield* makeRelease(leases, keyOf)
+
+  /** Returns false, and removes nothing, if a lock has changed since it was read. */
+  const tryBatch = Effect.fnUntraced(function* (address: string, keys: ReadonlyArray<Uint8Array>) {
+    const locks = (yield* valuesOf(store, keys)).flatMap((entry, at) => {
+      const holder = entry && textOf(entry.value)
+      const lease = leases.of(address).find(({ leaseId }) => leaseId === holder)
+      return lease === undefined ? [] : [{ entry, key: keys[at]!, lease }]
+    })
+    if (locks.length === 0) return true
+    const { succeeded } = yield* store.txn({
+      compares: locks.flatMap(({ entry, key }) => Writes.unchanged(key, entry)),
+      onSuccess: locks.map(({ key }) => remove(key)),
+      onFailure: []
+    })
+    if (succeeded) for (const { lease } of locks) lease.shardCount -= 1
+    return succeeded
+  })
+  /** Removes the locks that this runner holds on these shards. */
+  const release = Effect.fnUntraced(function* (address: string, shardIds: ReadonlyArray<string>) {
+    const memory = leases.memoryOf(address)
+    for (const batch of inLots(shardIds)) {
+      for (const shardId of batch) memory.givesUp(shardId)
+      for (let attempt = 1; !(yield* tryBatch(address, batch.map(keyOf))); attempt++) {
+        if (attempt === attemptsMax)
+          return yield* new Contended({ what: `the shard locks of runner ${address}` })
+      }
+      // Forget the shards only after the release succeeds, so that a failed release is retried.
+      for (const shardId of batch) memory.released(shardId)
+    }
+  })
+
   /**
    * Renews the leases, and releases every lock that the runner has not requested for a whole TTL. This frees
    * locks that the runner holds unknowingly, for example after a lost response. Such a lock would never
@@ -60,7 +90,36 @@ export const make = Effect.fnUntraced(function* (prefix: string) {
     yield* release(address, staleShards)
   })
 
-  const lockBatch = yield* makeLocking(leases, keyOf)
+  /** Locks the free shards of a batch, and returns the shards that it locked. */
+  const lockBatch = Effect.fnUntraced(function* (address: string, batch: ReadonlyArray<string>) {
+    let candidates = batch
+    for (let attempt = 0; attempt < attemptsMax && candidates.length > 0; attempt++) {
+      const lease = yield* leases.withRoom(address, candidates.length)
+      const value = bytesOf(lease.leaseId)
+      const keys = candidates.map(keyOf)
+      const transaction = store.txn({
+        compares: keys.map((key) => exists(key, false)),
+        onSuccess: keys.map((key) => ({ _tag: "Put", key, value, lease: lease.leaseId })),
+        onFailure: []
+      })
+      const outcome = yield* Effect.catch(transaction, (failure) => {
+        if (failure instanceof LeaseUnknown) leases.ended(address, lease)
+        // The lease holds more locks than `shardCount` says. Mark the lease as full, so that the next attempt
+        // uses another lease.
+        else if (failure instanceof LeaseFull) lease.shardCount = Limits.leaseKeysMax
+        else return Effect.fail(failure)
+        return Effect.undefined
+      })
+      if (outcome === undefined) continue
+      if (outcome.succeeded) {
+        lease.shardCount += candidates.length
+        return candidates
+      }
+      const locks = yield* valuesOf(store, keys, outcome.revision)
+      candidates = candidates.filter((_, at) => locks[at] === undefined)
+    }
+    return []
+  })
 
   return {
     acquire: (address: string, shardIds: ReadonlyArray<string>) =>
@@ -101,81 +160,6 @@ export const make = Effect.fnUntraced(function* (prefix: string) {
       }),
     releaseAll: (address: string) => failing(leases.revoke(address))
   }
-})
-
-/** Removes the locks that this runner holds on these shards. */
-const makeRelease = Effect.fnUntraced(function* (
-  leases: Effect.Success<typeof makeShardLeases>,
-  keyOf: (shardId: string) => Uint8Array
-) {
-  const store = yield* KvStore
-  const valuesOf = yield* makeValuesOf
-  /** Returns false, and removes nothing, if a lock has changed since it was read. */
-  const tryBatch = Effect.fnUntraced(function* (address: string, keys: ReadonlyArray<Uint8Array>) {
-    const locks = (yield* valuesOf(keys)).flatMap((entry, at) => {
-      const holder = entry && textOf(entry.value)
-      const lease = leases.of(address).find(({ leaseId }) => leaseId === holder)
-      return lease === undefined ? [] : [{ entry, key: keys[at]!, lease }]
-    })
-    if (locks.length === 0) return true
-    const { succeeded } = yield* store.txn({
-      compares: locks.flatMap(({ entry, key }) => Writes.unchanged(key, entry)),
-      onSuccess: locks.map(({ key }) => remove(key)),
-      onFailure: []
-    })
-    if (succeeded) for (const { lease } of locks) lease.shardCount -= 1
-    return succeeded
-  })
-  return Effect.fnUntraced(function* (address: string, shardIds: ReadonlyArray<string>) {
-    const memory = leases.memoryOf(address)
-    for (const batch of inLots(shardIds)) {
-      for (const shardId of batch) memory.givesUp(shardId)
-      for (let attempt = 1; !(yield* tryBatch(address, batch.map(keyOf))); attempt++) {
-        if (attempt === attemptsMax)
-          return yield* new Contended({ what: `the shard locks of runner ${address}` })
-      }
-      // Forget the shards only after the release succeeds, so that a failed release is retried.
-      for (const shardId of batch) memory.released(shardId)
-    }
-  })
-})
-
-/** Locks the free shards of a batch, and returns the shards that it locked. */
-const makeLocking = Effect.fnUntraced(function* (
-  leases: Effect.Success<typeof makeShardLeases>,
-  keyOf: (shardId: string) => Uint8Array
-) {
-  const store = yield* KvStore
-  const valuesOf = yield* makeValuesOf
-  return Effect.fnUntraced(function* (address: string, batch: ReadonlyArray<string>) {
-    let candidates = batch
-    for (let attempt = 0; attempt < attemptsMax && candidates.length > 0; attempt++) {
-      const lease = yield* leases.withRoom(address, candidates.length)
-      const value = bytesOf(lease.leaseId)
-      const keys = candidates.map(keyOf)
-      const transaction = store.txn({
-        compares: keys.map((key) => exists(key, false)),
-        onSuccess: keys.map((key) => ({ _tag: "Put", key, value, lease: lease.leaseId })),
-        onFailure: []
-      })
-      const outcome = yield* Effect.catch(transaction, (failure) => {
-        if (failure instanceof LeaseUnknown) leases.ended(address, lease)
-        // The lease holds more locks than `shardCount` says. Mark the lease as full, so that the next attempt
-        // uses another lease.
-        else if (failure instanceof LeaseFull) lease.shardCount = Limits.leaseKeysMax
-        else return Effect.fail(failure)
-        return Effect.undefined
-      })
-      if (outcome === undefined) continue
-      if (outcome.succeeded) {
-        lease.shardCount += candidates.length
-        return candidates
-      }
-      const locks = yield* valuesOf(keys, outcome.revision)
-      candidates = candidates.filter((_, at) => locks[at] === undefined)
-    }
-    return []
-  })
 })
 
 /** Tracks the leases that hold this program's shard locks. A lease holds at most `leaseKeysMax` locks. */

@@ -11,7 +11,7 @@ import * as Effect from "effect/Effect"
 import type { Revision } from "../../domain/Ids.ts"
 import type { Compare, Operation } from "../../domain/kv/Txn.ts"
 import { keyText } from "../../domain/state/Changes.ts"
-import { KvStore } from "../../services/requests/KvStore.ts"
+import type { Store } from "./Records.ts"
 
 /** An atomic write: the operations are applied only if every condition in `compares` is met. */
 export interface Write {
@@ -46,13 +46,12 @@ export const unchanged = (key: Uint8Array, entry: Found | undefined): ReadonlyAr
   return revision === undefined ? [] : [{ _tag: "Revision", key, operator: "equal", revision }]
 }
 
-export const make = Effect.gen(function* () {
-  const store = yield* KvStore
-  const tryCommit = ({ compares, operations }: Write) =>
-    Effect.map(
-      store.txn({ compares, onSuccess: operations, onFailure: [] }),
-      ({ succeeded }) => succeeded
-    )
+/** Sends a write at once, even inside a transaction. */
+export const commit = (store: Store, { compares, operations }: Write) =>
+  store.txn({ compares, onSuccess: operations, onFailure: [] })
+
+export function make(store: Store) {
+  const tryCommit = (write: Write) => Effect.map(commit(store, write), ({ succeeded }) => succeeded)
 
   const addToBuffer = Effect.fnUntraced(function* (
     buffer: TransactionBuffer,
@@ -103,7 +102,7 @@ export const make = Effect.gen(function* () {
       Effect.flatMap(OpenTransaction, (outer) => {
         if (outer !== undefined) return effect
         const buffer: TransactionBuffer = { compares: new Map(), operations: new Map() }
-        const commit = Effect.suspend(() => {
+        const commitAll = Effect.suspend(() => {
           const operations = [...buffer.operations.values()]
           if (operations.length === 0) return Effect.void
           return Effect.flatMap(
@@ -118,7 +117,7 @@ export const make = Effect.gen(function* () {
                   )
           )
         })
-        return Effect.tap(Effect.provideService(effect, OpenTransaction, buffer), () => commit)
+        return Effect.tap(Effect.provideService(effect, OpenTransaction, buffer), () => commitAll)
       })
   }
-})
+}
