@@ -19,7 +19,7 @@ import { shareOf } from "../../domain/shares/Quotas.ts"
 import * as KvHttpApi from "./KvHttpApi.ts"
 import * as LoopbackServer from "./LoopbackServer.ts"
 import * as MemoryShares from "./MemoryShares.ts"
-import * as Tickets from "./Tickets.ts"
+import type * as Tickets from "./Tickets.ts"
 import * as Tokens from "./Tokens.ts"
 
 /**
@@ -66,37 +66,32 @@ export const make = (tokens: ReadonlyArray<Tokens.Token>): Callers => ({
 })
 
 /** The middleware of the routes. */
-export const layer = ({
-  authorize,
-  withinShares
-}: Callers): Layer.Layer<KvHttpApi.Caller, never, Tickets.HttpTickets> =>
-  Layer.effect(
-    KvHttpApi.Caller,
-    Effect.map(Tickets.HttpTickets, (tickets) => {
-      const handleAs = <E, R>(
-        rights: Tickets.Rights,
-        kind: Kind,
-        handler: Effect.Effect<Response, E, R>
-      ) =>
-        Effect.provideService(withinShares(rights, kind, handler), KvHttpApi.CallerRights, rights)
-      return {
-        ticket: (handler, { credential, endpoint }) => {
-          const isWatch = endpoint.identifier === "watch"
-          const rights = isWatch ? tickets.find(Redacted.value(credential)) : undefined
-          if (rights === undefined) return Effect.fail(noTokenOrTicket)
-          return handleAs(rights, "ticket", handler)
-        },
-        // The middleware tries the ticket first and the token second. If both are rejected, the caller gets
-        // the error about the token.
-        token: (handler, { credential, endpoint }) => {
-          const token = authorize(Redacted.value(credential), endpoint.identifier)
-          if (Result.isFailure(token)) return Effect.fail(token.failure)
-          const kind = urgentEndpoints.has(endpoint.identifier) ? "urgent" : "ordinary"
-          return handleAs({ token: token.success }, kind, handler)
-        }
-      }
-    })
-  )
+export function layer(
+  { authorize, withinShares }: Callers,
+  tickets: Tickets.Tickets
+): Layer.Layer<KvHttpApi.Caller> {
+  const handleAs = <E, R>(
+    rights: Tickets.Rights,
+    kind: Kind,
+    handler: Effect.Effect<Response, E, R>
+  ) => Effect.provideService(withinShares(rights, kind, handler), KvHttpApi.CallerRights, rights)
+  return Layer.succeed(KvHttpApi.Caller, {
+    ticket: (handler, { credential, endpoint }) => {
+      const isWatch = endpoint.identifier === "watch"
+      const rights = isWatch ? tickets.find(Redacted.value(credential)) : undefined
+      if (rights === undefined) return Effect.fail(noTokenOrTicket)
+      return handleAs(rights, "ticket", handler)
+    },
+    // The middleware tries the ticket first and the token second. If both are rejected, the caller gets
+    // the error about the token.
+    token: (handler, { credential, endpoint }) => {
+      const token = authorize(Redacted.value(credential), endpoint.identifier)
+      if (Result.isFailure(token)) return Effect.fail(token.failure)
+      const kind = urgentEndpoints.has(endpoint.identifier) ? "urgent" : "ordinary"
+      return handleAs({ token: token.success }, kind, handler)
+    }
+  })
+}
 
 // These errors are created once, because each new error records a stack.
 const noToken = new KvHttpApi.NoToken({

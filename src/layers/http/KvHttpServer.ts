@@ -146,14 +146,14 @@ export const serve = Effect.fnUntraced(function* (options: Options) {
   const { hostNames, listen, needsTicketScope, tokens } = options
   const callers = Callers.make(tokens)
   const drain = Drain.make()
+  const tickets = yield* Tickets.make
   const shortWay = ShortWay.make(yield* KvStore, callers)
   return yield* LoopbackServer.serve(
     listen,
     Layer.mergeAll(
       HttpApiBuilder.layer(KvHttpApi.api).pipe(
-        Layer.provide(KvHttpHandlers.layer({ needsTicketScope }, drain)),
-        Layer.provide([Callers.layer(callers), RequestGuard.layer, validation]),
-        Layer.provide(Tickets.layer)
+        Layer.provide(KvHttpHandlers.layer({ needsTicketScope }, drain, tickets)),
+        Layer.provide([Callers.layer(callers, tickets), RequestGuard.layer, validation])
       ),
       OpenApiDocument.layer,
       HttpMethods.others(KvHttpApi.routes)

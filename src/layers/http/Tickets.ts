@@ -6,9 +6,7 @@
  * ticket, and the ticket's scope limits the watch. The number of tickets per token is limited.
  * Proof: `test/layers/http/Tickets.test.ts`, `test/e2e/HttpGateway.test.ts`.
  */
-import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
-import * as Layer from "effect/Layer"
 import type { Revision } from "../../domain/Ids.ts"
 import type { Span } from "../../domain/kv/Span.ts"
 import * as MonotonicClock from "../runtime/MonotonicClock.ts"
@@ -35,16 +33,9 @@ interface Ticket {
   readonly untilMillis: number
 }
 
-export class HttpTickets extends Context.Service<
-  HttpTickets,
-  {
-    readonly issue: (rights: Rights) => { ticket: string; seconds: number }
-    /** Returns the rights of the ticket, or `undefined` for an unknown or expired ticket. */
-    readonly find: (ticket: string) => Rights | undefined
-  }
->()("sealog/http/HttpTickets") {}
+export type Tickets = Effect.Success<typeof make>
 
-const make = Effect.map(MonotonicClock.now, (nowMillis) => {
+export const make = Effect.map(MonotonicClock.now, (nowMillis) => {
   /** The rights and expiry time of each ticket, keyed by the ticket's hash. The oldest ticket comes first. */
   const tickets = new Map<string, Ticket>()
   const keyOf = (ticket: string) => Tokens.hashOf(ticket).toString("hex")
@@ -55,18 +46,17 @@ const make = Effect.map(MonotonicClock.now, (nowMillis) => {
     for (const [key] of ownTickets.slice(0, Math.max(0, ownTickets.length - countMax + 1)))
       tickets.delete(key)
   }
-  return HttpTickets.of({
-    issue: (rights) => {
+  return {
+    issue: (rights: Rights) => {
       evict(rights.token)
       const ticket = Tokens.draw()
       tickets.set(keyOf(ticket), { rights, untilMillis: nowMillis() + 1_000 * lifeSeconds })
       return { ticket, seconds: lifeSeconds }
     },
-    find: (ticket) => {
+    /** Returns the rights of the ticket, or `undefined` for an unknown or expired ticket. */
+    find: (ticket: string): Rights | undefined => {
       const entry = tickets.get(keyOf(ticket))
       return entry !== undefined && nowMillis() < entry.untilMillis ? entry.rights : undefined
     }
-  })
+  }
 })
-
-export const layer: Layer.Layer<HttpTickets> = Layer.effect(HttpTickets, make)

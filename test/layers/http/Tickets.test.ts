@@ -9,7 +9,7 @@ it.effect(
   "a watch ticket stands in for its HTTP access token for one minute, and a token's oldest ticket is dropped if it has too many",
   () =>
     Effect.gen(function* () {
-      const { find, issue } = yield* HttpTickets.HttpTickets
+      const { find, issue } = yield* HttpTickets.make
       const [one, other] = ["one", "other"].map((name) => ({ token: HttpTokens.make(name, name) }))
       const { seconds, ticket } = issue(one!)
       expect([find(ticket), find(ticket.slice(1)), find("")]).toEqual([one, undefined, undefined])
@@ -21,5 +21,5 @@ it.effect(
 
       const tickets = Array.from({ length: 257 }, () => issue(one!).ticket)
       expect([find(tickets[0]!), find(tickets[1]!), find(later)]).toEqual([undefined, one, other])
-    }).pipe(Effect.provide(HttpTickets.layer))
+    })
 )
