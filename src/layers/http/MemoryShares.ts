@@ -52,12 +52,11 @@ type Holder = Token | "tickets"
 export function make(): (holder: Holder, response: ServerResponse) => Rooms {
   const [bodyRoomOf, answerRoomOf] = [makeBudget(), makeBudget()]
   return (holder, response) => {
-    const [body, answer] = [bodyRoomOf(holder), answerRoomOf(holder)]
     let isReleased = false
     const release = (): void => {
       isReleased = true
-      body.room.settle(0)
-      answer.room.settle(0)
+      body.settle(0)
+      answer.settle(0)
     }
     // A handler can outlive its connection, and nothing else would return its bytes.
     const endIfReleased = Effect.suspend(() => {
@@ -65,32 +64,26 @@ export function make(): (holder: Holder, response: ServerResponse) => Rooms {
       release()
       return Effect.interrupt
     })
-    const guarded = ({ room, servedCount }: Place): QueuedRoom => ({
-      servedCount,
-      take: (bytes) => Effect.andThen(room.take(Math.min(bytes, shareBytesMax)), endIfReleased),
-      settle: (bytes) => room.settle(bytes)
-    })
+    const [body, answer] = [bodyRoomOf(holder, endIfReleased), answerRoomOf(holder, endIfReleased)]
     response.setTimeout(stallMillis, () => {
       if (response.writableLength > 0) response.destroy()
     })
-    return { body: guarded(body), answer: guarded(answer), release }
+    return { body, answer, release }
   }
 }
 
-interface Place extends Pick<QueuedRoom, "servedCount"> {
-  readonly room: Room
-}
-
-function makeBudget(): (holder: Holder) => Place {
+function makeBudget(): (holder: Holder, afterTake: Effect.Effect<void>) => QueuedRoom {
   const budget = new ByteBudget({ connection: shareBytesMax, node: totalBytesMax })
   const shares = new Map<Holder, { readonly queue: ConnectionBudget; servedCount: number }>()
-  return (holder) => {
+  return (holder, afterTake) => {
     if (!shares.has(holder)) shares.set(holder, { queue: new ConnectionBudget(), servedCount: 0 })
     const share = shares.get(holder)!
     const count = Effect.sync(() => void share.servedCount++)
+    const room = new RequestRoom(budget, share.queue, count)
     return {
-      room: new RequestRoom(budget, share.queue, count),
-      servedCount: () => share.servedCount
+      servedCount: () => share.servedCount,
+      take: (bytes) => Effect.andThen(room.take(Math.min(bytes, shareBytesMax)), afterTake),
+      settle: (bytes) => room.settle(bytes)
     }
   }
 }
