@@ -84,11 +84,9 @@ const handleAction = (watch: ClusterWatch.Watch) =>
   Effect.gen(function* () {
     const action = yield* HttpServerRequest.schemaBodyJson(UiActions.Action)
     const { clusterId } = yield* HttpServerRequest.schemaBodyJson(Shown)
-    const result = yield* watch.act<UiActions.ActionResult, Error & { readonly _tag: string }>(
-      clusterId,
-      (client, start) => UiActions.run(client, start, action)
+    return json(
+      yield* watch.act(clusterId, (client, start) => UiActions.run(client, start, action))
     )
-    return json(result)
   }).pipe(
     Effect.catch((failure) =>
       Effect.succeed(json({ error: failure._tag, message: failure.message }, 400))
