@@ -46,20 +46,12 @@ export const showRates = (samples) => {
       : minutes === 1
         ? "The last minute"
         : `The last ${minutes} minutes`
-  /** @param {(sample: Sample) => number | undefined} of */
-  const points = (of) =>
+  /** @param {"writes" | "readMillis"} field */
+  const points = (field) =>
     samples.map((sample) => ({
       x: 1 - (last.atMillis - sample.atMillis) / millis,
-      value: of(sample)
+      value: sample[field]
     }))
-  draw(
-    "writes",
-    "",
-    points(({ writes }) => writes)
-  )
-  draw(
-    "reads",
-    " ms",
-    points(({ readMillis }) => readMillis)
-  )
+  draw("writes", "", points("writes"))
+  draw("reads", " ms", points("readMillis"))
 }
