@@ -9,7 +9,7 @@
 import type * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import * as Semaphore from "effect/Semaphore"
-import * as Socket from "effect/socket/Socket"
+import type * as Socket from "effect/socket/Socket"
 import * as Detached from "../runtime/Detached.ts"
 import * as MonotonicClock from "../runtime/MonotonicClock.ts"
 import * as RunningClock from "../runtime/RunningClock.ts"
@@ -36,19 +36,16 @@ export class RpcPulse {
     return this.hasAnswered && this.nowMillis() - this.lastReadAt < freshMillis
   }
 
-  /** Returns a socket that notes whenever bytes arrive. */
-  heardOn({ reader, writer }: Socket.Socket): Socket.Socket {
+  /** Returns a reader that notes whenever bytes arrive. */
+  heardOn(reader: Socket.Socket["reader"]): Socket.Socket["reader"] {
     const recordRead = Effect.sync(() => {
       this.quietSince = undefined
       this.lastReadAt = this.nowMillis()
     })
-    return Socket.make({
-      writer,
-      reader: Effect.map(reader, ({ pull, upgrade }) => ({
-        upgrade,
-        pull: Effect.tap(pull, () => recordRead)
-      }))
-    })
+    return Effect.map(reader, ({ pull, upgrade }) => ({
+      upgrade,
+      pull: Effect.tap(pull, () => recordRead)
+    }))
   }
 
   /**

@@ -3,7 +3,6 @@ import { expect, it } from "@effect/vitest"
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
-import * as Socket from "effect/socket/Socket"
 import * as TestClock from "effect/testing/TestClock"
 import { RpcPulse } from "../../../src/layers/wire/Liveness.ts"
 import { start } from "../../support/Fibers.ts"
@@ -12,7 +11,7 @@ it.effect("all calls give up a silent node when the first unanswered call does",
   Effect.gen(function* () {
     const pulse = new RpcPulse(yield* Clock.Clock)
     const reader = Effect.succeed({ pull: Effect.succeed([Buffer.of(1)]) })
-    const { pull } = yield* pulse.heardOn(Socket.make({ reader } as never)).reader
+    const { pull } = yield* pulse.heardOn(reader as never)
     const waitFrom = (millis: number) =>
       start(Effect.andThen(Effect.delay(pulse.silentFor(4_000), millis), Clock.currentTimeMillis))
     const calls = yield* Effect.forEach([0, 2_600, 2_900, 3_599], waitFrom)
@@ -27,7 +26,7 @@ it.effect("a call stops waiting for a probe behind a transfer once other bytes a
   Effect.gen(function* () {
     const pulse = new RpcPulse(yield* Clock.Clock)
     const reader = Effect.succeed({ pull: Effect.succeed([Buffer.of(1)]) })
-    const { pull } = yield* pulse.heardOn(Socket.make({ reader } as never)).reader
+    const { pull } = yield* pulse.heardOn(reader as never)
     yield* pulse.awaited(Effect.succeed(true))
     const call = yield* start(
       pulse.awaited(Effect.onInterrupt(Effect.never, () => Effect.sleep(1_000)))
