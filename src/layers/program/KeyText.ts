@@ -31,7 +31,7 @@ export function schemaOf(prefix: string): Schema.Codec<string> {
 
 /** Throws `SchemaError` if the prefix contains a lone surrogate. */
 export function make(prefix: string): KeyText {
-  const prefixBytes = Result.getOrThrowWith(Text.encode(prefix, "prefix"), (error) => error)
+  const prefixBytes = Result.getOrThrow(Text.encode(prefix, "prefix"))
   return {
     prefix: prefixBytes,
     encode: (key) =>

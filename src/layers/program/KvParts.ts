@@ -15,10 +15,7 @@ import * as OptionArguments from "../decorators/OptionArguments.ts"
 import * as Text from "./Text.ts"
 
 const bytesOf = (input: Text.TextOrBytes, what: ByteArguments.Argument = "key"): Uint8Array =>
-  ByteArguments.of(
-    Result.getOrThrowWith(Text.bytesOf(input, what), (error) => error),
-    what
-  )
+  ByteArguments.of(Result.getOrThrow(Text.bytesOf(input, what)), what)
 
 /** The keys that a range or a watch covers. */
 export type KvSpan = Span.Span

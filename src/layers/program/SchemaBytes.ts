@@ -64,12 +64,12 @@ export function make<A>(schema: StorableSchema<A>, format: string): SchemaBytes<
   const encode = (value: A) => Result.map(encodeText(value), (text) => Buffer.from(text))
   const decode = (bytes: Uint8Array, key?: string) => decodeWith(bytes, { format, key }, decodeText)
   return {
-    encode: (value) => Result.getOrThrowWith(encode(value), (error) => error),
+    encode: (value) => Result.getOrThrow(encode(value)),
     encodeChecked: (value) => Result.map(roundTrip(value), ({ bytes }) => bytes),
     encodeInput: (input) =>
       Result.map(refusingWork(schema, input, roundTrip(input)), ({ bytes }) => bytes),
     decode,
-    decodeOrThrow: (bytes) => Result.getOrThrowWith(decode(bytes), (error) => error)
+    decodeOrThrow: (bytes) => Result.getOrThrow(decode(bytes))
   }
 }
 

@@ -43,9 +43,6 @@ export interface SchemaValues<A> {
   readonly entries: (store: ValueReader) => Iterable<readonly [key: string, value: A]>
 }
 
-const orThrow = <A, E>(result: Result.Result<A, E>): A =>
-  Result.getOrThrowWith(result, (error) => error)
-
 /** Pages are small, because a whole page is decrypted at once. */
 const page = { limit: 100, bytesMax: 64 * Limits.kibibyte }
 
@@ -64,7 +61,7 @@ export function make<A>({ prefix, value: schema }: Options<A>): SchemaValues<A> 
   // A decoding error halts the node and is logged. Keys may be secret, so the error names only the prefix.
   const values = SchemaBytes.make(schema, `value under ${prefix}`)
   const keys = KeyText.make(prefix)
-  const keyOf = (key: string) => orThrow(keys.encode(key))
+  const keyOf = (key: string) => Result.getOrThrow(keys.encode(key))
   return {
     key: KeyText.schemaOf(prefix),
     get: (store, key) => {
@@ -72,7 +69,7 @@ export function make<A>({ prefix, value: schema }: Options<A>): SchemaValues<A> 
       return entry === undefined ? undefined : values.decodeOrThrow(entry.value)
     },
     put: (store, key, value) => {
-      store.put(keyOf(key), orThrow(values.encodeChecked(value)))
+      store.put(keyOf(key), Result.getOrThrow(values.encodeChecked(value)))
     },
     remove: (store, key) => store.remove(keyOf(key)),
     *entries(store) {
@@ -81,7 +78,7 @@ export function make<A>({ prefix, value: schema }: Options<A>): SchemaValues<A> 
         const bounds = Span.boundsOf({ _tag: "Prefix", prefix: keys.prefix }, lastKey)
         const { entries, isComplete } = store.range({ ...bounds, ...page })
         for (const { key, value } of entries) {
-          const name = orThrow(keys.decode(key))
+          const name = Result.getOrThrow(keys.decode(key))
           yield [name, values.decodeOrThrow(value)] as const
         }
         if (isComplete) return
