@@ -19,64 +19,38 @@ import { IntegritySurvey } from "../../services/integrity/IntegritySurvey.ts"
 import { RpcDrain } from "./Drain.ts"
 import * as Requests from "./Requests.ts"
 
-const makeUntilStopped = Effect.map(
-  RpcDrain,
-  ({ draining }) =>
-    <A, E>(work: Effect.Effect<A, E>) =>
-      Effect.raceFirst(work, draining)
-)
+const CleanupApi = AuditApi.merge(PurgeApi, ScrubApi, CheckApi)
 
-export const audit = AuditApi.toLayer(
+export const layer = CleanupApi.toLayer(
   Effect.gen(function* () {
     const localAudit = yield* Audit
-    const survey = yield* AuditSurvey
+    const auditSurvey = yield* AuditSurvey
     const retirement = yield* KeyRetirement
-    const untilStopped = yield* makeUntilStopped
+    const { begin, finish, status } = yield* Purger
+    const { member, plan, readiness, room } = yield* ClusterScrub
+    const { own } = yield* Integrity
+    const integritySurvey = yield* IntegritySurvey
+    const { draining } = yield* RpcDrain
     const { serve } = yield* Requests.make
-    return AuditApi.of({
+    const untilStopped = <A, E>(work: Effect.Effect<A, E>) => Effect.raceFirst(work, draining)
+
+    return CleanupApi.of({
       MemberAudit: (_, request) => serve(request, untilStopped(localAudit.read)),
       RetireDek: ({ keyId, ...options }, request) =>
         serve(request, retirement.retire(keyId, options)),
-      ClusterAudit: (_, request) => serve(request, untilStopped(survey.read))
-    })
-  })
-)
+      ClusterAudit: (_, request) => serve(request, untilStopped(auditSurvey.read)),
 
-export const purge = PurgeApi.toLayer(
-  Effect.gen(function* () {
-    const { begin, finish, status } = yield* Purger
-    const { serve } = yield* Requests.make
-    return PurgeApi.of({
       PurgeBegin: ({ dueMillis, graceMillis }, request) =>
         serve(request, begin(graceMillis, dueMillis)),
       PurgeStatus: (_, request) => serve(request, status),
-      PurgeFinish: ({ begunIndex }, request) => serve(request, finish(begunIndex))
-    })
-  })
-)
+      PurgeFinish: ({ begunIndex }, request) => serve(request, finish(begunIndex)),
 
-export const scrub = ScrubApi.toLayer(
-  Effect.gen(function* () {
-    const { member, plan, readiness, room } = yield* ClusterScrub
-    const untilStopped = yield* makeUntilStopped
-    const { serve } = yield* Requests.make
-    return ScrubApi.of({
       ScrubReadiness: (_, request) => serve(request, Effect.sync(readiness)),
       EncryptionRoom: (payload, request) => serve(request, untilStopped(room(payload))),
       ScrubPlan: (options, request) => serve(request, plan(options)),
-      ScrubMember: ({ memberId, ...options }, request) => serve(request, member(memberId, options))
-    })
-  })
-)
+      ScrubMember: ({ memberId, ...options }, request) => serve(request, member(memberId, options)),
 
-export const check = CheckApi.toLayer(
-  Effect.gen(function* () {
-    const { own } = yield* Integrity
-    const survey = yield* IntegritySurvey
-    const untilStopped = yield* makeUntilStopped
-    const { serve } = yield* Requests.make
-    return CheckApi.of({
-      ClusterCheck: (_, request) => serve(request, untilStopped(survey.check)),
+      ClusterCheck: (_, request) => serve(request, untilStopped(integritySurvey.check)),
       CheckHealth: (_, request) => serve(request, own.CheckHealth()),
       CheckScan: (_, request) => serve(request, untilStopped(own.CheckScan())),
       CheckPage: (page, request) => serve(request, untilStopped(own.CheckPage(page))),
