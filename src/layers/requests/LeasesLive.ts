@@ -229,42 +229,33 @@ const makeTimes = Effect.gen(function* () {
     if (batch.length > 0) yield* endExpired(batch, term)
     yield* records.silent
   })
-  yield* Periodic.fork(
-    "lease expiry",
-    keepScanning(Effect.catch(mark.reading(scan), logFailure), times, () => readIndex)
+  const scanOrLog = Effect.catch(mark.reading(scan), (cause) =>
+    Effect.logDebug("cannot expire leases now", cause)
   )
+  /**
+   * Runs `scan` every `scanMillis`. The loop waits longer if no log entry was applied since the leases were
+   * last reloaded. It then sleeps until a lease needs attention or a new entry is applied.
+   */
+  const keepScanning = Effect.gen(function* () {
+    const applied = yield* AppliedState
+    // The countdowns begin with the first scan.
+    yield* yield* Started
+    // Do not scan until the cluster's level supports leases. Until then, a scan finds nothing. Such scans
+    // would waste CPU in a process that runs many nodes, such as a process that keeps many Raft logs in a
+    // database.
+    while (applied.members.level < Level.watchesAndLeases)
+      yield* engine.appliedBeyond(applied.position.index)
+    for (;;) {
+      yield* Effect.sleep(scanMillis)
+      yield* scanOrLog
+      if (engine.status().applied > readIndex) continue
+      const restMillis = times.beginRest()
+      if (restMillis > 0) yield* Effect.timeoutOption(engine.appliedBeyond(readIndex), restMillis)
+      times.endRest(nowMillis())
+    }
+  })
+  yield* Periodic.fork("lease expiry", keepScanning)
   return { endExpired, find, keep, leading, list, revoke, times, tryGrant }
-})
-
-const logFailure = (cause: unknown): Effect.Effect<void> =>
-  Effect.logDebug("cannot expire leases now", cause)
-
-/**
- * Runs `scan` every `scanMillis`. The loop waits longer if no log entry was applied since the leases were
- * last reloaded. It then sleeps until a lease needs attention or a new entry is applied.
- */
-const keepScanning = Effect.fnUntraced(function* (
-  scan: Effect.Effect<void>,
-  times: LeaseTimes,
-  readIndex: () => LogIndex
-) {
-  const engine = yield* RaftEngine
-  const nowMillis = yield* MonotonicClock.now
-  const applied = yield* AppliedState
-  // The countdowns begin with the first scan.
-  yield* yield* Started
-  // Do not scan until the cluster's level supports leases. Until then, a scan finds nothing. Such scans would
-  // waste CPU in a process that runs many nodes, such as a process that keeps many Raft logs in a database.
-  while (applied.members.level < Level.watchesAndLeases)
-    yield* engine.appliedBeyond(applied.position.index)
-  for (;;) {
-    yield* Effect.sleep(scanMillis)
-    yield* scan
-    if (engine.status().applied > readIndex()) continue
-    const restMillis = times.beginRest()
-    if (restMillis > 0) yield* Effect.timeoutOption(engine.appliedBeyond(readIndex()), restMillis)
-    times.endRest(nowMillis())
-  }
 })
 
 /** Reads this page and all that follow, and yields to other fibers between pages. */

@@ -30,13 +30,27 @@ const make = Effect.gen(function* () {
   const engine = yield* RaftEngine
   const mark = yield* DamageMark
   const { sessionIdleMillis, sessionScanMillis } = yield* NodeConfig
-  const sessions = yield* makeList
+  const { reader } = yield* StateStore
+  const { groupId } = yield* Boot
   const idle = new IdleSessions({ idleMillis: sessionIdleMillis })
 
+  /** Lists all sessions, a page at a time. */
+  const listAll = Effect.gen(function* () {
+    const sessions: Array<IdleSession> = []
+    for (;;) {
+      const after = sessions.at(-1)?.sessionId
+      const page = yield* attempt(() =>
+        SessionTable.list(reader, groupId, { after, limit: pageSessions })
+      )
+      sessions.push(...page)
+      if (page.length < pageSessions) return sessions
+      yield* Effect.yieldNow
+    }
+  })
   const scan = Effect.gen(function* () {
     if (engine.intake()._tag === "Shut") return idle.forget()
     const { applied } = engine.status()
-    const open = yield* mark.reading(sessions)
+    const open = yield* mark.reading(listAll)
     idle.note(applied, yield* RunningClock.nowMillis)
     const expired = idle.among(open)
     if (open.length === 0) return yield* engine.appliedBeyond(applied)
@@ -51,24 +65,6 @@ const make = Effect.gen(function* () {
     Effect.logDebug("cannot expire sessions now", cause)
   )
   yield* Periodic.every("session expiry", sessionScanMillis, scanOrLog)
-})
-
-/** Lists all sessions, a page at a time. */
-const makeList = Effect.gen(function* () {
-  const { reader } = yield* StateStore
-  const { groupId } = yield* Boot
-  return Effect.gen(function* () {
-    const sessions: Array<IdleSession> = []
-    for (;;) {
-      const after = sessions.at(-1)?.sessionId
-      const page = yield* attempt(() =>
-        SessionTable.list(reader, groupId, { after, limit: pageSessions })
-      )
-      sessions.push(...page)
-      if (page.length < pageSessions) return sessions
-      yield* Effect.yieldNow
-    }
-  })
 })
 
 export const layer = Layer.effectDiscard(make)

@@ -23,13 +23,24 @@ import { Telemetry } from "../../services/telemetry/Telemetry.ts"
 import * as DamageGuard from "./DamageGuard.ts"
 import * as StoreQuota from "./StoreQuota.ts"
 
-/** Builds the step in which the leader turns each time to live into a deadline (SPEC §28). */
-const makeWithDeadlines = Effect.gen(function* () {
+/** The write to propose, or else the result or the failure that the caller gets without a proposal. */
+export type Admission = KvFrame.Write | Uint8Array | DamageGuard.Refusal | SpaceLow | ExpiryFailure
+
+export const isAdmitted = (admission: Admission): admission is KvFrame.Write =>
+  "content" in admission
+
+/** Builds the step that every write passes before it is proposed. Each write is admitted or refused alone. */
+export const make = Effect.gen(function* () {
   const applied = yield* AppliedState
   const engine = yield* RaftEngine
-  const { stampMillis } = yield* KeyExpiry
+  const mark = yield* DamageMark
+  const { cutoffMillis, refusalOf, stampMillis } = yield* KeyExpiry
   const { counters } = yield* Telemetry
-  return (write: KvFrame.Write): Admission => {
+  const inQuota = yield* StoreQuota.make
+  const damageIn = yield* DamageGuard.make
+
+  /** The leader turns each time to live into a deadline (SPEC §28). */
+  const withDeadlines = (write: KvFrame.Write): Admission => {
     const { command: txn, session } = write
     if (txn._tag !== "Txn" || !Expiry.isIn(txn)) return write
     const intake = engine.intake()
@@ -43,14 +54,9 @@ const makeWithDeadlines = Effect.gen(function* () {
     const command = Expiry.resolve(txn, nowMillis)
     return { command, content: Command.encode(command), session }
   }
-})
 
-/** Builds the check that holds back a write whose result would show an overdue key (SPEC §28). */
-const makeHoldOf = Effect.gen(function* () {
-  const engine = yield* RaftEngine
-  const mark = yield* DamageMark
-  const { cutoffMillis, refusalOf } = yield* KeyExpiry
-  return (command: KvFrame.Write["command"]): ProposeRejection | undefined => {
+  /** Holds back a write whose result would show an overdue key (SPEC §28). */
+  const holdOf = (command: KvFrame.Write["command"]): ProposeRejection | undefined => {
     if (command._tag === "Put") return undefined
     // The sweep cannot find a key whose row in the index is damaged, so a delete must pass.
     if (command._tag === "Delete" && mark.current() !== undefined) return undefined
@@ -60,21 +66,7 @@ const makeHoldOf = Effect.gen(function* () {
     // This node might become a ready leader before it queues the write.
     return cutoffMillis() === undefined ? undefined : intake.reason
   }
-})
 
-/** The write to propose, or else the result or the failure that the caller gets without a proposal. */
-export type Admission = KvFrame.Write | Uint8Array | DamageGuard.Refusal | SpaceLow | ExpiryFailure
-
-export const isAdmitted = (admission: Admission): admission is KvFrame.Write =>
-  "content" in admission
-
-/** Builds the step that every write passes before it is proposed. Each write is admitted or refused alone. */
-export const make = Effect.gen(function* () {
-  const applied = yield* AppliedState
-  const inQuota = yield* StoreQuota.make
-  const holdOf = yield* makeHoldOf
-  const withDeadlines = yield* makeWithDeadlines
-  const damageIn = yield* DamageGuard.make
   const unlessDamaged = (admission: Admission): Admission =>
     isAdmitted(admission) ? (damageIn(admission) ?? admission) : admission
   /**

@@ -43,20 +43,6 @@ import * as UnknownClients from "./UnknownClients.ts"
 
 type Handler<E> = Effect.Effect<SuccessValue, E>
 
-/** Returns a wrapper that logs an administrative request with its outcome. */
-const makeReporter =
-  (report: Telemetry["Service"]["report"]) =>
-  <E>(response: Handler<E>, { payload, request }: CallerRequest, caller: string): Handler<E> =>
-    Effect.onExit(response, (exit) =>
-      Effect.sync(() => {
-        const failure = Result.getOrUndefined(Exit.findError(exit))
-        if (failure instanceof AccessDenied) return
-        const what = AdminEventFields.subjectOf(payload)
-        const outcome = AdminEventFields.outcomeOf(exit)
-        report({ _tag: "Administered", request, caller, outcome, what })
-      })
-    )
-
 /**
  * Builds the authorization middleware. It wraps a request in as few effects as possible, because those
  * effects stay in memory for as long as the request waits.
@@ -69,7 +55,6 @@ const make = Effect.gen(function* () {
   const countRequest = yield* makeInFlightLimit
   const logDenial = yield* DeniedRequests.make
   const withAccessLog = yield* AccessLog
-  const serveFrame = yield* makeServeFrame(logDenial)
 
   /**
    * Runs the handler if the request is allowed. If the caller loses access while the handler runs, the
@@ -86,7 +71,37 @@ const make = Effect.gen(function* () {
         ? Effect.tap(handler, () => recheck)
         : whileAllowed(recheck)(handler)
     })
-  const withReport = makeReporter(report)
+
+  /** Logs an administrative request with its outcome. */
+  const withReport = <E>(response: Handler<E>, incoming: CallerRequest, caller: string) =>
+    Effect.onExit(response, (exit) =>
+      Effect.sync(() => {
+        const failure = Result.getOrUndefined(Exit.findError(exit))
+        if (failure instanceof AccessDenied) return
+        const what = AdminEventFields.subjectOf(incoming.payload)
+        const outcome = AdminEventFields.outcomeOf(exit)
+        report({ _tag: "Administered", request: incoming.request, caller, outcome, what })
+      })
+    )
+
+  /**
+   * Provides `CallAuthorizer` to the handler of a frame, which is a batch of calls. The handler authorizes
+   * each call as if it had been sent alone.
+   */
+  const serveFrame = <E>(handler: Handler<E>, { caller }: CallerRequest, isFromMember: boolean) =>
+    Effect.suspend(() => {
+      const access = current()
+      let name: string | undefined
+      return Effect.provideService(handler, CallAuthorizer, {
+        now: () => AccessPolicy.judgeOf(current(), caller),
+        // If a member forwarded this batch of calls, that member logs the refusal.
+        refused: (request, refusal) => {
+          if (isFromMember) return
+          name ??= AccessPolicy.nameOf(access, caller)
+          logDenial(request, name, refusal)
+        }
+      })
+    })
 
   const serve = <E>(handler: Handler<E>, incoming: CallerRequest, isFromMember: boolean) => {
     const { caller, request } = incoming
@@ -155,30 +170,6 @@ function sendElsewhere(rpc: Rpc.AnyWithProps, hasAddressee: boolean): Effect.Eff
     ? Effect.fail(refusal as never)
     : Effect.failCause(Cause.interrupt(mayBeBehindFiberId))
 }
-
-type LogDenial = Effect.Success<typeof DeniedRequests.make>
-
-/**
- * Provides `CallAuthorizer` to the handler of a frame, which is a batch of calls. The handler authorizes each
- * call as if it had been sent alone.
- */
-const makeServeFrame = Effect.fnUntraced(function* (logDenial: LogDenial) {
-  const { current } = yield* AccessAdmin
-  return <E>(handler: Handler<E>, { caller }: CallerRequest, isFromMember: boolean) =>
-    Effect.suspend(() => {
-      const access = current()
-      let name: string | undefined
-      return Effect.provideService(handler, CallAuthorizer, {
-        now: () => AccessPolicy.judgeOf(current(), caller),
-        // If a member forwarded this batch of calls, that member logs the refusal.
-        refused: (request, refusal) => {
-          if (isFromMember) return
-          name ??= AccessPolicy.nameOf(access, caller)
-          logDenial(request, name, refusal)
-        }
-      })
-    })
-})
 
 export const layer: Layer.Layer<
   AuthMiddleware,

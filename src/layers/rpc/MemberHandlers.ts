@@ -40,8 +40,9 @@ export const layer = MemberApi.toLayer(
     const node = yield* NodeStatus
     const invitations = Option.getOrUndefined(yield* Effect.serviceOption(Invitations))
     const newcomers = Option.getOrUndefined(yield* Effect.serviceOption(Newcomers))
+    const applied = Option.getOrUndefined(yield* Effect.serviceOption(AppliedState))
+    const { caughtUp } = yield* Replica
     const { serve } = yield* Requests.make
-    const standingOf = yield* makeStandingOf
     /** Whether this node could take over as leader: it can store writes, and may stand for election. */
     const canLead = () => {
       const { candidacyRenounced, damage, halted } = node.read()
@@ -49,6 +50,20 @@ export const layer = MemberApi.toLayer(
       const canWrite = !counters.isLogDeleted && isAmple(space.freeBytes(), config)
       return mayCampaign && damage === undefined && canWrite
     }
+    /**
+     * Looks up whether a newcomer is a member. Before the lookup, this node tries to catch up with the
+     * leader. A removal is final, so a node that already knows of the newcomer's removal answers without
+     * catching up.
+     */
+    const standingOf = (newcomer: Parameters<typeof MembershipVerdict.standingOf>[1]) =>
+      Effect.gen(function* () {
+        const readStanding = () =>
+          MembershipVerdict.standingOf(applied?.members ?? Members.empty, newcomer)
+        if (readStanding() !== "removed") {
+          yield* Effect.ignore(RunningClock.timeoutOption(caughtUp, config.capabilityTimeoutMillis))
+        }
+        return { standing: readStanding() }
+      })
 
     return MemberApi.of({
       MemberList: () => Effect.sync(() => admin.members().map(answerOf)),
@@ -96,26 +111,6 @@ export const layer = MemberApi.toLayer(
     })
   })
 )
-
-/**
- * Builds the function that looks up whether a newcomer is a member. Before the lookup, this node tries to
- * catch up with the leader. A removal is final, so a node that already knows of the newcomer's removal
- * answers without catching up.
- */
-const makeStandingOf = Effect.gen(function* () {
-  const applied = Option.getOrUndefined(yield* Effect.serviceOption(AppliedState))
-  const replica = yield* Replica
-  const { capabilityTimeoutMillis } = yield* NodeConfig
-  return (newcomer: Parameters<typeof MembershipVerdict.standingOf>[1]) =>
-    Effect.gen(function* () {
-      const readStanding = () =>
-        MembershipVerdict.standingOf(applied?.members ?? Members.empty, newcomer)
-      if (readStanding() !== "removed") {
-        yield* Effect.ignore(RunningClock.timeoutOption(replica.caughtUp, capabilityTimeoutMillis))
-      }
-      return { standing: readStanding() }
-    })
-})
 
 /** Omits the `undefined` fields, as the RPC schema requires. */
 function answerOf({ address, endpoint, lag, match, ...requiredFields }: MemberStatus): Answer {
