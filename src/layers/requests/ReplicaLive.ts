@@ -61,18 +61,25 @@ export const make = Effect.gen(function* () {
   const awaitReadIndex = timeoutOrElse(engine.readIndex, () =>
     Effect.fail(new ProposalTimedOut({ timeoutMillis }))
   )
-  /** Reads this node's current applied state, without asking a quorum. */
-  const view = <A>(read: (applied: AppliedState["Service"]) => A, needsEngine = false) =>
-    Effect.suspend((): Effect.Effect<A, NodeStopped | ValueCorrupted | Malformed> => {
-      counters.reads += 1
-      const intake = engine.intake()
-      return intake._tag === "Shut" &&
-        intake.reason instanceof NodeStopped &&
-        (needsEngine || !servesStaleReads())
-        ? Effect.fail(intake.reason)
-        : answerOf(() => read(applied), mark)
-    })
-  const readNow = (query: Uint8Array) => view((applied) => applied.read(query))
+  const viewWith =
+    <E>(onMalformed: (error: Malformed) => Effect.Effect<never, E>) =>
+    <A>(read: (applied: AppliedState["Service"]) => A, needsEngine = false) =>
+      Effect.suspend((): Effect.Effect<A, NodeStopped | ValueCorrupted | E> => {
+        counters.reads += 1
+        const intake = engine.intake()
+        return intake._tag === "Shut" &&
+          intake.reason instanceof NodeStopped &&
+          (needsEngine || !servesStaleReads())
+          ? Effect.fail(intake.reason)
+          : answerOf(() => read(applied), mark, onMalformed)
+      })
+  /**
+   * Reads this node's current applied state, without asking a quorum. This node encodes any query of such a
+   * read, so `Malformed` can only mean a bug.
+   */
+  const view = viewWith<never>(Effect.die)
+  const viewOfQuery = viewWith<Malformed>(Effect.fail)
+  const readNow = (query: Uint8Array) => viewOfQuery((applied) => applied.read(query))
   /**
    * Proposes a request only if the state machine can apply it. A request that cannot be applied would halt
    * every node, and would do so again at every restart.
@@ -81,19 +88,21 @@ export const make = Effect.gen(function* () {
     request: Uint8Array,
     propose: () => Effect.Effect<A, E>
   ): Effect.Effect<A, E | ProposeFailure | RequestTooLarge> =>
-    unlessTooLarge(request, () =>
-      Effect.withFiber((fiber): Effect.Effect<A, E | ProposeFailure> => {
-        if (!fiber.getRef(UnprovenRequest)) {
-          return applied.canApply(request) ? propose() : inapplicable
-        }
-        // An unauthenticated sender cannot be trusted to send a valid request, so test the request in a dry
-        // run. The dry run needs the latest state, so fail unless this node is a leader that is ready to
-        // accept writes.
-        const intake = engine.intake()
-        if (intake._tag === "Shut") return Effect.fail(intake.reason)
-        return applied.tryApply(request) ? propose() : inapplicable
-      })
-    )
+    request.length > Limits.requestBytesMax
+      ? Effect.fail(
+          new RequestTooLarge({ bytes: request.length, bytesMax: Limits.requestBytesMax })
+        )
+      : Effect.withFiber((fiber): Effect.Effect<A, E | ProposeFailure> => {
+          if (!fiber.getRef(UnprovenRequest)) {
+            return applied.canApply(request) ? propose() : inapplicable
+          }
+          // An unauthenticated sender cannot be trusted to send a valid request, so test the request in a dry
+          // run. The dry run needs the latest state, so fail unless this node is a leader that is ready to
+          // accept writes.
+          const intake = engine.intake()
+          if (intake._tag === "Shut") return Effect.fail(intake.reason)
+          return applied.tryApply(request) ? propose() : inapplicable
+        })
 
   return {
     propose: (request: Uint8Array): Effect.Effect<Uint8Array, ReplicaWriteFailure> =>
@@ -141,28 +150,22 @@ const inapplicable = Effect.die(
   new Error("the state machine cannot apply this request; nothing was proposed")
 )
 
-const unlessTooLarge = <A, E>(
-  { length }: Uint8Array,
-  propose: () => Effect.Effect<A, E>
-): Effect.Effect<A, E | RequestTooLarge> =>
-  length > Limits.requestBytesMax
-    ? Effect.fail(new RequestTooLarge({ bytes: length, bytesMax: Limits.requestBytesMax }))
-    : propose()
-
 /**
  * Runs a read. A damaged value or a malformed query fails only that read, and the node keeps running. Any
  * other exception is a bug.
  */
-function answerOf<A>(
+function answerOf<A, E>(
   read: () => A,
-  mark: DamageMark["Service"]
-): Effect.Effect<A, ValueCorrupted | Malformed> {
+  mark: DamageMark["Service"],
+  onMalformed: (error: Malformed) => Effect.Effect<never, E>
+): Effect.Effect<A, ValueCorrupted | E> {
   try {
     return Effect.succeed(read())
   } catch (error) {
-    if (error instanceof ValueCorrupted) mark.set("read")
-    const isTyped = error instanceof ValueCorrupted || error instanceof Malformed
-    return isTyped ? Effect.fail(error) : Effect.die(error)
+    if (error instanceof Malformed) return onMalformed(error)
+    if (!(error instanceof ValueCorrupted)) return Effect.die(error)
+    mark.set("read")
+    return Effect.fail(error)
   }
 }
 

@@ -13,7 +13,6 @@ import * as Layer from "effect/Layer"
 import * as Option from "effect/Option"
 import * as Stream from "effect/Stream"
 import * as ChangeFrame from "../../domain/api/ChangeFrame.ts"
-import type { Malformed } from "../../domain/bytes/Errors.ts"
 import { NodeStopped } from "../../domain/engine/Errors.ts"
 import type { Revision } from "../../domain/Ids.ts"
 import { RevisionOutOfRange, type ValueCorrupted } from "../../domain/kv/Errors.ts"
@@ -180,7 +179,7 @@ const make = Effect.gen(function* () {
           applied.purge?.revision === resumeAt - 1 ||
           backlog.until === resumeAt
         return [[], Option.some({ next: resumeAt, isMarkDue: hasMoved })] as const
-      }).pipe(Effect.catchTag("Malformed", Effect.die))
+      })
     )
     const followed = Effect.acquireRelease(
       Effect.sync(() => backlog.follow(position)),
@@ -211,7 +210,7 @@ const make = Effect.gen(function* () {
 /** Builds the wait until the one key in `span` may have changed at revision `from` or later. */
 const keyChangeOf = (
   applied: AppliedState["Service"],
-  view: (read: () => boolean) => Effect.Effect<boolean, Malformed | NodeStopped | ValueCorrupted>,
+  view: (read: () => boolean) => Effect.Effect<boolean, NodeStopped | ValueCorrupted>,
   inTurn: (wake: Wake) => WakeInTurn
 ) =>
   Effect.fnUntraced(function* (span: Span.Span, from: Revision) {
@@ -222,8 +221,7 @@ const keyChangeOf = (
         // A damaged row shows nothing. The waiter reads another member's copy, but must not do so in a loop.
         Effect.catchTag("ValueCorrupted", () =>
           Effect.as(Effect.timeoutOption(isWoken.await, damagedKeyMillis), true)
-        ),
-        Effect.catchTag("Malformed", Effect.die)
+        )
       )
       // Register before the read, so that no change falls between the two.
       const isOver = yield* Effect.acquireUseRelease(
