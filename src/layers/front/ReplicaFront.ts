@@ -38,13 +38,15 @@ const make = Effect.gen(function* () {
       leader("ReplicaOpenSession", { sessionId }, replica.openSession(sessionId)),
     closeSession: (sessionId) =>
       leader("ReplicaCloseSession", { sessionId }, replica.closeSession(sessionId)),
-    read: (query, options) =>
-      OtherCopies.onDamage(duringCutover(unlessRemoved(replica.read(query, options))), (damage) => {
+    read: (query, options) => {
+      const read = duringCutover(unlessRemoved(replica.read(query, options)))
+      return Effect.catchTag(read, "ValueCorrupted", (damage) => {
         const stale = options?.stale === true
         // An oversized message would close the connection that other requests share.
         if (query.length > Limits.requestBytesMax) return Effect.fail(damage)
         return askOthers(damage, (member) => member.ReplicaRead({ query, stale }), { stale })
-      }),
+      })
+    },
     caughtUp: duringCutover(unlessRemoved(replica.caughtUp)),
     stopped: replica.stopped
   })
