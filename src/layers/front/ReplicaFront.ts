@@ -9,11 +9,7 @@
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Limits from "../../domain/Limits.ts"
-import type { ClusterAdmin } from "../../services/administration/ClusterAdmin.ts"
 import type { QuiescenceBarrier } from "../../services/cutover/QuiescenceBarrier.ts"
-import type { MemberConnection } from "../../services/front/MemberConnection.ts"
-import type { NodeConfig } from "../../services/node/NodeConfig.ts"
-import type { NodeStatus } from "../../services/node/NodeStatus.ts"
 import { Replica } from "../../services/requests/Replica.ts"
 import * as Forwarding from "./Forwarding.ts"
 import * as InterruptedWrites from "./InterruptedWrites.ts"
@@ -52,10 +48,10 @@ const make = Effect.gen(function* () {
   })
 })
 
-type Needs = ClusterAdmin | NodeConfig | NodeStatus | QuiescenceBarrier | Replica
+type Needs = OtherCopies.Needs | QuiescenceBarrier | Replica
 
 /** Adds forwarding and retries to the node's own `Replica`. The caller supplies the `MemberConnection`. */
-export const layerOver: Layer.Layer<Replica, never, MemberConnection | Needs> = Layer.provide(
+export const layerOver: Layer.Layer<Replica, never, Needs> = Layer.provide(
   Layer.effect(Replica, make),
   InterruptedWrites.layer
 )
