@@ -213,12 +213,10 @@ export class Splitter {
   }
 }
 
-const noBytes = new Uint8Array(0)
-
 /** Copies a message that fills less than half of its buffer. A view would keep the whole buffer in memory. */
 function detach(frames: Uint8Array, from: number, until: number): Uint8Array {
   // A stream of zeros is a stream of empty messages, which must not cost two arrays each.
-  if (from === until) return noBytes
+  if (from === until) return none
   const bytes = frames.subarray(from, until)
   return 2 * bytes.length < bytes.buffer.byteLength ? new Uint8Array(bytes) : bytes
 }
