@@ -39,15 +39,11 @@ const memberNames = [
   "tls"
 ]
 
-/** Refuses the options with which a program expects a cluster. Each process would found its own store. */
-const requireAlone = (options: object): Effect.Effect<void, SettingRefused> => {
-  const name = ["bootstrap", "join"].find((name) => isGiven(Reflect.get(options, name)))
-  const expected = "omitted, because this node runs alone. For a cluster, use a layer of Member"
-  return name === undefined ? Effect.void : Effect.fail(invalid(name, expected))
-}
-
 const checkAlone = Effect.fnUntraced(function* (options: Options) {
-  yield* requireAlone(options)
+  // With one of these options, a program expects a cluster. Each process would found its own store.
+  const refused = ["bootstrap", "join"].find((name) => isGiven(Reflect.get(options, name)))
+  const expected = "omitted, because this node runs alone. For a cluster, use a layer of Member"
+  if (refused !== undefined) return yield* invalid(refused, expected)
   const ignored = memberNames.filter((name) => !isAbsent(Reflect.get(options, name)))
   if (ignored.length === 0) return
   yield* Effect.logWarning(
