@@ -26,6 +26,7 @@ import { type Peer, type Receiver, Transport } from "../../services/peer/Transpo
 import { Telemetry } from "../../services/telemetry/Telemetry.ts"
 import * as Periodic from "../runtime/Periodic.ts"
 import { PeerRequests } from "../socket/PeerRequests.ts"
+import * as MetricFamily from "../telemetry/MetricFamily.ts"
 import * as PeerMetrics from "../telemetry/PeerMetrics.ts"
 import * as Accept from "./Accept.ts"
 import * as Dial from "./Dial.ts"
@@ -113,12 +114,13 @@ const makeStartSender = Effect.fnUntraced(function* (
           name: peer.nodeName
         })
     })
-    const labels = { node, group: String(groupId) }
+    const labels = { node, group: String(groupId), peer: peer.nodeName }
     const connection = () =>
       table()
         .connections()
         .find((candidate) => candidate.peer === peer.id)
-    const run = Effect.andThen(PeerMetrics.register(peer, connection, labels), sender.run)
+    const register = MetricFamily.register(PeerMetrics.families(connection), labels)
+    const run = Effect.andThen(register, sender.run)
     const fibre = Effect.runForkWith(context)(
       Periodic.restarting("peer sender", Effect.scoped(run))
     )

@@ -38,31 +38,19 @@ export type Family =
       readonly series: ReadonlyArray<Series<HistogramState>>
     })
 
-const unlabelled = <Value>(read: () => Value): ReadonlyArray<Series<Value>> => [
-  { labels: {}, read }
-]
+/** The series of a metric. A function stands for a single series without labels. */
+type Source<Value> = ReadonlyArray<Series<Value>> | (() => Value)
 
-/** Returns a counter that has a single series. */
-export const counter = (name: string, help: string, read: () => number): Family => ({
-  name,
-  help,
-  type: "counter",
-  series: unlabelled(read)
-})
+const familyOf =
+  <Type extends Family["type"], Value>(type: Type) =>
+  (name: string, help: string, source: Source<Value>) => {
+    const series = typeof source === "function" ? [{ labels: {}, read: source }] : source
+    return { name, help, type, series }
+  }
 
-export const gauge = (name: string, help: string, read: () => number): Family => ({
-  name,
-  help,
-  type: "gauge",
-  series: unlabelled(read)
-})
-
-export const histogram = (name: string, help: string, read: () => HistogramState): Family => ({
-  name,
-  help,
-  type: "histogram",
-  series: unlabelled(read)
-})
+export const counter = familyOf<"counter", number>("counter")
+export const gauge = familyOf<"gauge", number>("gauge")
+export const histogram = familyOf<"histogram", HistogramState>("histogram")
 
 /** Returns one series for each field of a record, labelled with the field's name. */
 export const seriesOf = (

@@ -5,9 +5,7 @@
  * Every series carries the labels `node`, `group` and `peer` (the peer's name). Proof:
  * `test/layers/peer/TransportSocket.test.ts`.
  */
-import type * as Effect from "effect/Effect"
-import type * as Scope from "effect/Scope"
-import type { Connection, Peer } from "../../services/peer/Transport.ts"
+import type { Connection } from "../../services/peer/Transport.ts"
 import * as MetricFamily from "./MetricFamily.ts"
 
 const { counter, gauge } = MetricFamily
@@ -34,11 +32,3 @@ export const families = (
     () => connection()?.messagesDropped ?? 0
   )
 ]
-
-/** Registers the metrics of one peer until the scope closes. */
-export const register = (
-  { nodeName }: Peer,
-  connection: () => Connection | undefined,
-  labels: MetricFamily.Labels
-): Effect.Effect<void, never, Scope.Scope> =>
-  MetricFamily.register(families(connection), { ...labels, peer: nodeName })
