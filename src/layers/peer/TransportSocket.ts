@@ -9,7 +9,7 @@
  * Proof: `test/layers/peer/TransportSocket.test.ts`.
  */
 import * as Effect from "effect/Effect"
-import * as Fiber from "effect/Fiber"
+import * as FiberSet from "effect/FiberSet"
 import * as Layer from "effect/Layer"
 import * as Option from "effect/Option"
 import type * as Stream from "effect/Stream"
@@ -96,9 +96,7 @@ const makeStartSender = Effect.fnUntraced(function* (
   const settings = yield* NodeConfig
   const { report } = yield* Telemetry
   const { groupId, nodeName: node } = yield* Boot
-  const context = yield* Effect.context<never>()
-  const running = new Set<Fiber.Fiber<never>>()
-  yield* Effect.addFinalizer(() => Fiber.interruptAll(running))
+  const fork = yield* FiberSet.makeRuntime<never>()
   return (peer: Peer): RunningSender => {
     const sender = new PeerSender(peer, {
       ...identity,
@@ -121,15 +119,8 @@ const makeStartSender = Effect.fnUntraced(function* (
         .find((candidate) => candidate.peer === peer.id)
     const register = MetricFamily.register(PeerMetrics.families(connection), labels)
     const run = Effect.andThen(register, sender.run)
-    const fibre = Effect.runForkWith(context)(
-      Periodic.restarting("peer sender", Effect.scoped(run))
-    )
-    running.add(fibre)
-    const stop = () => {
-      running.delete(fibre)
-      fibre.interruptUnsafe()
-    }
-    return { sender, stop }
+    const fibre = fork(Periodic.restarting("peer sender", Effect.scoped(run)))
+    return { sender, stop: () => fibre.interruptUnsafe() }
   }
 })
 
