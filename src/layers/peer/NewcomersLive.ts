@@ -43,6 +43,9 @@ interface Case {
   readonly greetedAtMillis: number
 }
 
+/** The case of a newcomer that greets for the first time. */
+const unasked = { decision: "asking", decidedAtMillis: 0, isUnderWay: false } as const
+
 const make = Effect.gen(function* () {
   const keys = yield* PeerKeys
   const { capabilityTimeoutMillis, peerConnectTimeoutMillis } = yield* NodeConfig
@@ -56,9 +59,8 @@ const make = Effect.gen(function* () {
    */
   const answerMillisMax = 2 * (peerConnectTimeoutMillis + capabilityTimeoutMillis)
 
-  const inquire = (entry: Case, members: ReadonlyArray<MemberId>, askMember: Ask) =>
+  const inquire = (newcomer: Newcomer, members: ReadonlyArray<MemberId>, askMember: Ask) =>
     Effect.gen(function* () {
-      const { newcomer } = entry
       const answers = yield* Effect.forEach(
         members,
         (member) => RunningClock.timeoutOption(askMember(member, newcomer), answerMillisMax),
@@ -76,12 +78,6 @@ const make = Effect.gen(function* () {
     const [oldest] = cases.keys()
     if (cases.size > casesMax && oldest !== undefined) cases.delete(oldest)
   }
-  const decisionOf = (previous: Case | undefined): Decision => {
-    if (previous === undefined) return "asking"
-    const { decidedAtMillis, decision } = previous
-    const isExpired = decision === "member" && nowMillis() - decidedAtMillis >= confirmedMillis
-    return isExpired ? "asking" : decision
-  }
   const unanswered = () =>
     [...cases.values()].flatMap(({ decision, greetedAtMillis, newcomer }) =>
       decision === "unanswered" && nowMillis() - greetedAtMillis < presentMillis ? [newcomer] : []
@@ -89,21 +85,16 @@ const make = Effect.gen(function* () {
   return Newcomers.of({
     unanswered,
     decide: (newcomer, members) => {
-      const previous = cases.get(keyOf(newcomer))
-      const decision = decisionOf(previous)
+      const previous = cases.get(keyOf(newcomer)) ?? unasked
+      const greetedAtMillis = nowMillis()
+      const ageMillis = greetedAtMillis - previous.decidedAtMillis
+      const isExpired = previous.decision === "member" && ageMillis >= confirmedMillis
+      const decision = isExpired ? "asking" : previous.decision
       const isOpen = decision === "asking" || decision === "unanswered"
-      const shouldInquire = isOpen && ask !== undefined && previous?.isUnderWay !== true
-      const isUnderWay = shouldInquire || previous?.isUnderWay === true
-      const { decidedAtMillis = 0 } = previous ?? {}
-      const entry = {
-        newcomer,
-        decision,
-        decidedAtMillis,
-        isUnderWay,
-        greetedAtMillis: nowMillis()
-      }
-      keep(entry)
-      if (shouldInquire && ask !== undefined) fork(inquire(entry, members, ask))
+      const shouldInquire = isOpen && ask !== undefined && !previous.isUnderWay
+      const isUnderWay = shouldInquire || previous.isUnderWay
+      keep({ ...previous, newcomer, decision, isUnderWay, greetedAtMillis })
+      if (shouldInquire && ask !== undefined) fork(inquire(newcomer, members, ask))
       return decision
     },
     forgetBelow: (nextMemberId) => {
