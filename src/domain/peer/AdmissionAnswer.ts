@@ -16,6 +16,7 @@ import { ByteWriter } from "../bytes/ByteWriter.ts"
 import * as Compatibility from "../Compatibility.ts"
 import * as Endpoint from "../Endpoint.ts"
 import type { ClusterId, MemberId } from "../Ids.ts"
+import * as Introduction from "./Introduction.ts"
 import * as PinTable from "./PinTable.ts"
 
 /**
@@ -73,7 +74,6 @@ export type AdmissionAnswer =
 const magic = "SEALOGA"
 const plainVersion = 0x01
 const pinnedVersion = 0x02
-const addressBytesMax = 255
 export const whyBytesMax = 1024
 
 export function encode(answer: AdmissionAnswer): Buffer {
@@ -123,7 +123,7 @@ function readAnswer(reader: ByteReader, isPinned: boolean): AdmissionAnswer {
       return isPinned ? { ...admitted, pins: PinTable.read(reader) } : admitted
     }
     case 2: {
-      const waiting = { _tag: "Waiting", leader: readAddress(reader) } as const
+      const waiting = { _tag: "Waiting", leader: Introduction.readAddress(reader, 0) } as const
       return isPinned ? { ...waiting, why: readWhy(reader) } : waiting
     }
     default: {
@@ -143,13 +143,4 @@ function readWhy(reader: ByteReader): string {
   const isText = Buffer.from(text).equals(bytes) && !/\p{Cc}/u.test(text)
   if (!isText) reader.refuse("outOfRange")
   return text
-}
-
-function readAddress(reader: ByteReader): Endpoint.Endpoint | undefined {
-  const text = reader.block("u8", 0, addressBytesMax).toString("latin1")
-  if (text === "") return undefined
-  const address = Endpoint.parse(text)
-  const isCanonical = address !== undefined && Endpoint.format(address) === text
-  if (!isCanonical || address.port === 0) reader.refuse("outOfRange")
-  return address
 }

@@ -152,9 +152,8 @@ export function isRolledBack(
 }
 
 export function encode({ clusterId, groupId, node, to, vouchers }: Greeting): Buffer {
-  const name = Buffer.from(node.nodeName, "latin1")
-  const { address, endpoint } = node
-  const textBytes = name.length + endpoint.length + address.length
+  const { address, endpoint, nodeName } = node
+  const textBytes = nodeName.length + endpoint.length + address.length
   const voucherBytes = vouchers === undefined ? 0 : Voucher.bytesOf(vouchers)
   const writer = ByteWriter.allocate(magic.length + 1 + 26 + 8 + 1 + 42 + textBytes + voucherBytes)
     .ascii(magic)
@@ -163,9 +162,7 @@ export function encode({ clusterId, groupId, node, to, vouchers }: Greeting): Bu
     .u16(groupId)
     .u64(to)
     .u64(node.memberId)
-    .u8(name.length)
-    .bytes(name)
-    .hex128(node.incarnation)
+  WriterIdentity.write(writer, node)
     .u64(node.bootCount)
     .hex128(node.openingId)
     .u8(endpoint.length)

@@ -82,7 +82,7 @@ export function decode(bytes: Uint8Array): Decoded<Introduction> {
   if (reader.bytes(magic.length).toString("latin1") !== magic) reader.refuse("unknownTag")
   reader.version(version)
   const { incarnation, nodeName } = WriterIdentity.read(reader)
-  const address = readAddress(reader)
+  const address = readAddress(reader, 1) ?? { host: "", port: 0 }
   const digest = reader.hex128()
   const hasKek = reader.choice(0, kekFlag, "unknownFlag") === kekFlag
   const softwareVersion = reader.block("u8", 1, versionBytesMax).toString("latin1")
@@ -91,11 +91,15 @@ export function decode(bytes: Uint8Array): Decoded<Introduction> {
   return reader.end({ nodeName, incarnation, address, listDigest, hasKek, softwareVersion })
 }
 
-/** Reads an address. It must have a port, and must be in the exact form that `Endpoint.format` produces. */
-function readAddress(reader: ByteReader): Endpoint.Endpoint {
-  const text = reader.block("u8", 1, addressBytesMax).toString("latin1")
+/**
+ * Reads an address. It must have a port, and must be in the exact form that `Endpoint.format` produces. With
+ * a `bytesMin` of 0, an empty text stands for no address.
+ */
+export function readAddress(reader: ByteReader, bytesMin: 0 | 1): Endpoint.Endpoint | undefined {
+  const text = reader.block("u8", bytesMin, addressBytesMax).toString("latin1")
+  if (text === "") return undefined
   const address = Endpoint.parse(text)
   const isCanonical = address !== undefined && Endpoint.format(address) === text
   if (!isCanonical || address.port === 0) reader.refuse("outOfRange")
-  return address ?? { host: "", port: 0 }
+  return address
 }

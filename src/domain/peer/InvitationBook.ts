@@ -8,6 +8,7 @@
  */
 import type { Incarnation } from "../Ids.ts"
 import type { Introduction } from "./Introduction.ts"
+import type { BookLimits } from "./IntroductionBook.ts"
 
 interface Entry<Host> {
   readonly untilMillis: number
@@ -20,11 +21,6 @@ interface Entry<Host> {
   why: string | undefined
 }
 
-export interface InvitationLimits {
-  readonly countMax: number
-  readonly keptMillis: number
-}
-
 const unclaimed = { claimedBy: undefined, isUsed: false, why: undefined }
 
 /**
@@ -32,11 +28,11 @@ const unclaimed = { claimedBy: undefined, isUsed: false, why: undefined }
  * an invitation.
  */
 export class InvitationBook<Host> {
-  private readonly limits: InvitationLimits
+  private readonly limits: BookLimits
   /** The invitations, oldest first. Each map key is an invitation's public key in hex. */
   private readonly entries = new Map<string, Entry<Host>>()
 
-  constructor(limits: InvitationLimits) {
+  constructor(limits: BookLimits) {
     this.limits = limits
   }
 
