@@ -29,11 +29,7 @@ import * as NodeKey from "../../domain/peer/NodeKey.ts"
 import * as PinTable from "../../domain/peer/PinTable.ts"
 import { version } from "../../domain/Version.ts"
 import { LevelLimit } from "../../services/administration/LevelLimit.ts"
-import {
-  Admission,
-  type AdmissionFailure,
-  type Admitted
-} from "../../services/admission/Admission.ts"
+import { Admission, type Admitted } from "../../services/admission/Admission.ts"
 import { BeginsSealed } from "../../services/admission/BeginsSealed.ts"
 import { Keystore } from "../../services/encryption/Keystore.ts"
 import { Csprng } from "../../services/node/Csprng.ts"
@@ -96,17 +92,8 @@ const make = Effect.fnUntraced(function* (baseOptions: Options) {
   const options = { ...baseOptions, hasKey, ability: yield* abilityOf }
   const refusal = BootstrapList.refusalOf(list, own)
   if (refusal !== undefined) return yield* refusal
-  const [founder] = list
-  return Admission.of({
-    admit: (node) =>
-      Effect.provideContext(
-        Effect.suspend(
-          (): Effect.Effect<Admitted, AdmissionFailure, Csprng | NodeConfig | Telemetry> =>
-            founder?.nodeName === own ? foundCluster(options, node) : follow(options, node)
-        ),
-        context
-      )
-  })
+  const admit = list[0]?.nodeName === own ? foundCluster : follow
+  return Admission.of({ admit: (node) => Effect.provideContext(admit(options, node), context) })
 })
 
 const introductionOf = (
@@ -155,12 +142,10 @@ const introduce = Effect.fnUntraced(function* (
   introduction: Introduction,
   { hasKey, key }: ResolvedOptions
 ) {
+  if (key !== undefined) return yield* IntroductionDial.introduce(address, introduction, { key })
   const introducePlain = IntroductionDial.introduce(address, introduction)
-  if (key === undefined && !hasKey) return yield* introducePlain
-  const introduceWithProof = IntroductionDial.introduce(address, introduction, {
-    key: key ?? openKey
-  })
-  if (key !== undefined) return yield* introduceWithProof
+  if (!hasKey) return yield* introducePlain
+  const introduceWithProof = IntroductionDial.introduce(address, introduction, { key: openKey })
   return yield* Effect.catchTag(introduceWithProof, "PeerConnectionFailure", () => introducePlain)
 })
 

@@ -92,7 +92,7 @@ const make = Effect.fnUntraced(function* (options: Options) {
       Effect.catchTag(ask(at), "PeerConnectionFailure", ({ message }) =>
         Effect.sync(() => reportWaiting(message))
       )
-    return yield* AdmissionRetry.until(
+    const { clusterId, memberId, pins } = yield* AdmissionRetry.until(
       Effect.gen(function* () {
         const answer = yield* tryAsk(target)
         const isLeaderElsewhere =
@@ -100,18 +100,9 @@ const make = Effect.fnUntraced(function* (options: Options) {
         return answer ?? (isLeaderElsewhere ? yield* tryAsk(leader!) : undefined)
       })
     )
+    return { clusterId, memberId, pins, founding: undefined }
   }, Effect.scoped)
-  return Admission.of({
-    admit: (node) =>
-      Effect.provideContext(admit(node), context).pipe(
-        Effect.map(({ clusterId, memberId, pins }) => ({
-          clusterId,
-          memberId,
-          pins,
-          founding: undefined
-        }))
-      )
-  })
+  return Admission.of({ admit: (node) => Effect.provideContext(admit(node), context) })
 })
 
 export const layer = (

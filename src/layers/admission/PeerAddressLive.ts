@@ -48,48 +48,40 @@ export interface Options {
 }
 
 const make = Effect.fnUntraced(function* (options: Options) {
-  const own = yield* resolveAddress(options)
-  if (own.isRemoved) return { address: undefined, listen: undefined, isRemoved: true }
-  const { address, isEmpty, isKnownByKey } = own
-  const listen = options.listen ?? address
-  // If members are not identified by their public keys, any process that can connect is treated as a member,
-  // so allow only a loopback address.
-  if (listen !== undefined && !Endpoint.isLoopback(listen) && !isKnownByKey) {
-    const reason = isEmpty ? "keysLost" : "noKeys"
-    return yield* new PeerListenRefused({ listen: Endpoint.format(listen), reason })
-  }
-  return { address, listen }
-})
-
-const resolveAddress = Effect.fnUntraced(function* (options: Options) {
-  const { follows, given: ownAddress, listed } = options
+  const { follows, given, listed } = options
   const { memberId } = yield* Boot
   const state = yield* AppliedState
   const { hardState, reader } = yield* RaftLogStore
   const membersById = new Map(state.members.byId)
   yield* attempt(() => describeFromLog(membersById, reader, state.position.index))
   const own = membersById.get(memberId)
+  const address = given ?? (own === undefined ? listed : own.address)
+  if (own === undefined) {
+    const isRemoved = memberId < state.members.nextMemberId
+    if (isRemoved) return { address: undefined, listen: undefined, isRemoved }
+    if (address === undefined) return yield* new PeerAddressUnknown()
+  } else {
+    const wasAlwaysAlone = membersById.size === 1 && state.members.nextMemberId <= 2
+    // A lone member votes for itself before it serves. The boot count would also count a refused start.
+    if (follows !== undefined && wasAlwaysAlone && hardState().vote === undefined)
+      return yield* new AdmissionRefused({ by: follows, reason: restoreReasonOf(follows) })
+    // The given address may differ from the recorded address if this node is the only member, or if peers
+    // can identify this node by its recorded key fingerprint (pin).
+    const mayMove = membersById.size === 1 || own.pin !== undefined
+    const known = own.address === undefined ? "" : Endpoint.format(own.address)
+    if (given !== undefined && Endpoint.format(given) !== known && !mayMove)
+      return yield* new PeerAddressDiffers({ given: Endpoint.format(given), known })
+  }
   const keys = Option.getOrUndefined(yield* Effect.serviceOption(PeerKeys))
   const isKnownByKey = own?.pin !== undefined || (keys?.told().size ?? 0) > 0
-  if (own === undefined) {
-    const address = ownAddress ?? listed
-    if (memberId < state.members.nextMemberId) return { isRemoved: true } as const
-    if (address === undefined) return yield* new PeerAddressUnknown()
-    return { address, isKnownByKey, isEmpty: true, isRemoved: false } as const
+  const listen = options.listen ?? address
+  // If members are not identified by their public keys, any process that can connect is treated as a member,
+  // so allow only a loopback address.
+  if (listen !== undefined && !Endpoint.isLoopback(listen) && !isKnownByKey) {
+    const reason = own === undefined ? "keysLost" : "noKeys"
+    return yield* new PeerListenRefused({ listen: Endpoint.format(listen), reason })
   }
-  const wasAlwaysAlone = membersById.size === 1 && state.members.nextMemberId <= 2
-  // A lone member votes for itself before it serves. The boot count would also count a refused start.
-  if (follows !== undefined && wasAlwaysAlone && hardState().vote === undefined)
-    return yield* new AdmissionRefused({ by: follows, reason: restoreReasonOf(follows) })
-  const recordedText = own.address && Endpoint.format(own.address)
-  const givenText = ownAddress && Endpoint.format(ownAddress)
-  if (givenText === undefined || givenText === recordedText)
-    return { address: own.address, isKnownByKey, isEmpty: false, isRemoved: false } as const
-  // The given address differs from the recorded address. Accept the given address if this node is the only
-  // member, or if peers can identify this node by its recorded key fingerprint (pin).
-  if (membersById.size === 1 || own.pin !== undefined)
-    return { address: ownAddress, isKnownByKey, isEmpty: false, isRemoved: false } as const
-  return yield* new PeerAddressDiffers({ given: givenText, known: recordedText ?? "" })
+  return { address, listen }
 })
 
 const restoreSteps = {
