@@ -146,21 +146,14 @@ const routesOf = (
       ["/metrics", "/healthz", "/readyz"].map((path) => ({ method: "GET", path }))
     ),
     HttpRouter.add("GET", "/metrics", metrics),
-    HttpRouter.add(
-      "GET",
-      "/healthz",
-      probeResponse(() => health.health())
-    ),
-    HttpRouter.add(
-      "GET",
-      "/readyz",
-      probeResponse(() => health.readiness())
-    )
+    HttpRouter.add("GET", "/healthz", probeResponse(health, "health")),
+    HttpRouter.add("GET", "/readyz", probeResponse(health, "readiness"))
   )
 
-const probeResponse = (judge: () => Verdict) =>
+const probeResponse = (health: Health, probe: keyof Health) =>
   Effect.map(HttpServerRequest.HttpServerRequest, ({ headers }) => {
-    const { isGood, text } = HttpHost.isForeignName(headers.host) ? briefOf(judge()) : judge()
+    const verdict = health[probe]()
+    const { isGood, text } = HttpHost.isForeignName(headers.host) ? briefOf(verdict) : verdict
     return textResponse(text, isGood ? 200 : 503)
   })
 
