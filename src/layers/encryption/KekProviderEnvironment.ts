@@ -32,11 +32,7 @@ function readVariable({
   const text = environment[variable]
   delete environment[variable]
   if (text === undefined) return Result.fail({ reason: "missing" })
-  const content = Buffer.allocUnsafeSlow(Buffer.byteLength(text))
-  content.write(text)
-  const result = KekContent.decodeText(content)
-  content.fill(0)
-  return Result.map(result, (bytes) => new KeyEncryptionKey(bytes))
+  return Result.map(KekContent.decodeString(text), (bytes) => new KeyEncryptionKey(bytes))
 }
 
 /**

@@ -8,6 +8,7 @@ import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Redacted from "effect/Redacted"
 import * as Result from "effect/Result"
+import * as UnpooledBytes from "../../domain/bytes/UnpooledBytes.ts"
 import { KeyEncryptionKey, keyBytes } from "../../domain/encryption/DataKey.ts"
 import { KekUnavailable } from "../../domain/encryption/Errors.ts"
 import * as KekContent from "../../domain/encryption/KekContent.ts"
@@ -57,16 +58,11 @@ function keyOf(input: Options["bytes"]): Result.Result<KeyEncryptionKey, KekUnav
 function fromBytes(bytes: Uint8Array): Result.Result<KeyEncryptionKey, KekUnavailable> {
   const { length } = bytes
   if (length !== keyBytes) return refuse({ reason: "wrongSize", detail: `${length} bytes` })
-  const copy = Buffer.allocUnsafeSlow(length)
-  copy.set(bytes)
-  return Result.succeed(new KeyEncryptionKey(copy))
+  return Result.succeed(new KeyEncryptionKey(UnpooledBytes.copyOf(bytes)))
 }
 
 function fromText(text: string): Result.Result<KeyEncryptionKey, KekUnavailable> {
-  const content = Buffer.allocUnsafeSlow(Buffer.byteLength(text))
-  content.write(text)
-  const result = KekContent.decodeText(content)
-  content.fill(0)
+  const result = KekContent.decodeString(text)
   return Result.isSuccess(result)
     ? Result.succeed(new KeyEncryptionKey(result.success))
     : refuse(result.failure)
