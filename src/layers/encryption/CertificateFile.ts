@@ -69,15 +69,9 @@ const keyOf = (text: string): Result.Result<PrivateKey, SecretFile.Unusable<"noK
     catch: () => ({ reason: "noKey" })
   })
 
-interface Chain {
-  readonly chain: string
-  readonly endsAtMillis: number
-  readonly first: X509Certificate
-}
-
 const noCertificate = { reason: "noCertificate" } as const
 
-const chainOf = (text: string): Result.Result<Chain, typeof noCertificate> => {
+const chainOf = (text: string) => {
   const pems = text.match(blocks)
   if (pems === null) return Result.fail(noCertificate)
   return Result.try({

@@ -49,45 +49,35 @@ export const read = <A, Reason>(
   path: string,
   bytesMax: number,
   decode: (content: Buffer, mode: number) => Result.Result<A, Unusable<Reason>>,
-  options: Options = {}
+  { isPublic = false }: Options = {}
 ): Effect.Effect<A, Unusable<Reason>> =>
-  Effect.flatMap(
-    Effect.promise(() => contentOf(path, bytesMax, decode, options)),
-    Effect.fromResult
-  )
+  Effect.promise(async (): Promise<Result.Result<A, Unusable<Reason>>> => {
+    readCount += 1
+    try {
+      // Without O_NONBLOCK, opening a named pipe would block until a writer opens it.
+      const file = await open(path, constants.O_RDONLY | constants.O_NONBLOCK)
+      const content = Buffer.allocUnsafeSlow(bytesMax + 1)
+      try {
+        const stat = await file.stat()
+        if (!stat.isFile()) return Result.fail({ reason: "unreadable", detail: notAFile })
+        const { mode } = stat
+        const problem = isPublic ? undefined : problemOfMode(mode)
+        if (problem !== undefined) return Result.fail(problem)
+        const { bytesRead } = await file.read(content, 0, content.length, 0)
+        return decode(content.subarray(0, bytesRead), mode)
+      } finally {
+        content.fill(0)
+        await file.close()
+      }
+    } catch (error) {
+      const isMissing = ErrorCode.of(error) === "ENOENT"
+      return Result.fail({ reason: isMissing ? "missing" : "unreadable" })
+    } finally {
+      readCount -= 1
+    }
+  }).pipe(Effect.flatMap(Effect.fromResult))
 
 let readCount = 0
 
 /** Whether a read is running in this process. An interrupted read runs on, and may hang with its mount. */
 export const isReading = (): boolean => readCount > 0
-
-async function contentOf<A, Reason>(
-  path: string,
-  bytesMax: number,
-  decode: (content: Buffer, mode: number) => Result.Result<A, Unusable<Reason>>,
-  { isPublic = false }: Options
-): Promise<Result.Result<A, Unusable<Reason>>> {
-  readCount += 1
-  try {
-    // Without O_NONBLOCK, opening a named pipe would block until a writer opens it.
-    const file = await open(path, constants.O_RDONLY | constants.O_NONBLOCK)
-    const content = Buffer.allocUnsafeSlow(bytesMax + 1)
-    try {
-      const stat = await file.stat()
-      if (!stat.isFile()) return Result.fail({ reason: "unreadable", detail: notAFile })
-      const { mode } = stat
-      const problem = isPublic ? undefined : problemOfMode(mode)
-      if (problem !== undefined) return Result.fail(problem)
-      const { bytesRead } = await file.read(content, 0, content.length, 0)
-      return decode(content.subarray(0, bytesRead), mode)
-    } finally {
-      content.fill(0)
-      await file.close()
-    }
-  } catch (error) {
-    const isMissing = ErrorCode.of(error) === "ENOENT"
-    return Result.fail({ reason: isMissing ? "missing" : "unreadable" })
-  } finally {
-    readCount -= 1
-  }
-}
