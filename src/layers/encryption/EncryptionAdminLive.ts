@@ -49,18 +49,37 @@ import * as SlotChange from "./SlotChange.ts"
 const staleTimesMax = 8
 
 const make = Effect.gen(function* () {
+  const applied = yield* AppliedState
+  const keystore = yield* Keystore
   const sidecar = yield* Sidecar
   const coordinator = yield* Coordinator
   const gate = yield* CapabilityGate
   const sealing = Option.getOrUndefined(yield* Effect.serviceOption(NodeIdentity))?.sealing
   const scope = yield* Effect.scope
   const status = yield* makeStatus(sealing)
-  const bootstrap = yield* makeBootstrap
   const leading = yield* LeadingTerm.make
   const rotation = yield* DekRotation.make
   const turns = yield* AdminLock
   const { begin } = yield* Rewriter
   const keyWait = yield* NodeKeyWait.make
+
+  /**
+   * Generates the first two data keys and proposes them. If another caller's proposal is applied first, the
+   * cluster uses that caller's keys instead.
+   */
+  const bootstrap = Effect.fnUntraced(function* (term: Term, turn: Turn) {
+    const { clusterId, keys } = sidecar.state()
+    const takenIds = new Set<KeyId>(keys.map(({ id }) => id))
+    const storage = yield* keystore.draw({ purpose: "storage", clusterId, taken: takenIds })
+    takenIds.add(storage.keyId)
+    const raft = yield* keystore.draw({ purpose: "raft", clusterId, taken: takenIds })
+    const writers = [...applied.members.byId.values()].map(({ incarnation, nodeName }) => ({
+      nodeName,
+      incarnation
+    }))
+    const body = Command.encode({ _tag: "Bootstrap", storage, raft, writers })
+    yield* coordinator.administer(body, { term, keep: turn.keep })
+  })
 
   /** Proposes the command. If a concurrent rotation replaces the storage key, retries with the new key. */
   const propose = (term: Term, turn: Turn) =>
@@ -104,30 +123,6 @@ const make = Effect.gen(function* () {
         ? Effect.fail(new NotLeader({ leader: undefined, detail: "the node was closed" }))
         : Effect.sync(status)
     )
-  })
-})
-
-/**
- * Generates the first two data keys and proposes them. If another caller's proposal is applied first, the
- * cluster uses that caller's keys instead.
- */
-const makeBootstrap = Effect.gen(function* () {
-  const applied = yield* AppliedState
-  const sidecar = yield* Sidecar
-  const coordinator = yield* Coordinator
-  const keystore = yield* Keystore
-  return Effect.fnUntraced(function* (term: Term, turn: Turn) {
-    const { clusterId, keys } = sidecar.state()
-    const takenIds = new Set<KeyId>(keys.map(({ id }) => id))
-    const storage = yield* keystore.draw({ purpose: "storage", clusterId, taken: takenIds })
-    takenIds.add(storage.keyId)
-    const raft = yield* keystore.draw({ purpose: "raft", clusterId, taken: takenIds })
-    const writers = [...applied.members.byId.values()].map(({ incarnation, nodeName }) => ({
-      nodeName,
-      incarnation
-    }))
-    const body = Command.encode({ _tag: "Bootstrap", storage, raft, writers })
-    yield* coordinator.administer(body, { term, keep: turn.keep })
   })
 })
 
