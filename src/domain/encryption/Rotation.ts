@@ -51,8 +51,10 @@ export function decide(
   if (keyOf(sidecar, replaces)?.purpose !== purpose) {
     return refuse(new DekUnknown({ purpose, keyId: replaces }))
   }
-  const rotated = rotatedOf(sidecar, { purpose, replaces })
-  if (rotated !== undefined) return { _tag: "AlreadyRotated", ...rotated }
+  const keyId = sidecar.active[purpose]
+  const successor = keyId === replaces ? undefined : keyOf(sidecar, keyId)
+  if (successor !== undefined)
+    return { _tag: "AlreadyRotated", keyId, index: successor.createdIndex }
   if (sidecar.keys.length >= Limits.dataKeysMax) {
     return refuse(new TooManyDeks({ countMax: Limits.dataKeysMax }))
   }
@@ -60,19 +62,6 @@ export function decide(
   // invalidate the marker, and the cutover would have to start again.
   if (purpose === "raft" && isBarrierClosed) return refuse(new CutoverInFlight({}))
   return { _tag: "Rotate" }
-}
-
-/**
- * Returns the key that is now active instead of `replaces`. Returns `undefined` if `replaces` is still
- * active.
- */
-export function rotatedOf(
-  sidecar: SidecarState,
-  { purpose, replaces }: RotationRequest
-): Rotated | undefined {
-  const keyId = sidecar.active[purpose]
-  const active = keyId === replaces ? undefined : keyOf(sidecar, keyId)
-  return active && { keyId, index: active.createdIndex }
 }
 
 const refuse = (refusal: Refusal): Decision => ({ _tag: "Refused", refusal })

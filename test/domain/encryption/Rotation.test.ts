@@ -45,8 +45,6 @@ describe("a request to rotate a DEK", () => {
   it("returns AlreadyRotated, with the active DEK and the index that created it, if the named DEK was already replaced", () => {
     expect(decide(rotated, raft3)).toEqual({ _tag: "AlreadyRotated", keyId: 5, index: 4 })
     expect(decide(rotated, raft3, true)._tag).toBe("AlreadyRotated")
-    expect(Rotation.rotatedOf(bootstrapped, raft3)).toBeUndefined()
-    expect(Rotation.rotatedOf(rotated, storage7)).toBeUndefined()
   })
 
   it("is refused before the cluster has data keys", () => {
