@@ -56,22 +56,17 @@ export function failed(
  * other errors unchanged.
  */
 export function asApplyFailure(error: unknown, entry: Entry, groupId: GroupId): unknown {
+  const { index, term } = entry
   if (error instanceof MachineThrew) {
     const { thrown: cause } = error
-    const { index, term } = entry
     const detail = String(cause)
     return new ApplyFailed({ groupId, index, term, reason: "machineThrew", detail, cause })
   }
   if (error instanceof EncryptionApplyFailed && error.missingKeyId !== undefined) {
-    return RequiredKey.missing(error.missingKeyId, {
-      groupId,
-      index: entry.index,
-      term: entry.term
-    })
+    return RequiredKey.missing(error.missingKeyId, { groupId, index, term })
   }
   const reason = reasonOf(error)
   if (reason === undefined || !(error instanceof Error)) return error
-  const { index, term } = entry
   return new ApplyFailed({ groupId, index, term, reason, detail: error.message, cause: error })
 }
 
