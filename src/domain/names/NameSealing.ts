@@ -16,9 +16,9 @@ import * as Level from "../level/Level.ts"
 import * as Founding from "../members/Founding.ts"
 import * as MembersRecord from "../members/MembersRecord.ts"
 import { type Changes, keyText } from "../state/Changes.ts"
-import type { StateReader, Table } from "../state/StateTransaction.ts"
+import type { StateReader } from "../state/StateTransaction.ts"
 import type * as NamesRecord from "./NamesRecord.ts"
-import type { StoredReader } from "./StoredRows.ts"
+import { hasRows, type StoredReader } from "./StoredRows.ts"
 
 /**
  * The key of two rows: the encryption state in the table `sidecar`, and the configuration in the table
@@ -26,12 +26,6 @@ import type { StoredReader } from "./StoredRows.ts"
  */
 const headKey: Uint8Array = Buffer.of(0)
 const headText = keyText(headKey)
-
-/** Returns whether new state files must encrypt the names of keys, given this level and encryption state. */
-const isRequired = (
-  level: number,
-  { storageEnvelopeIndex }: Pick<SidecarState, "storageEnvelopeIndex">
-): boolean => level >= Level.sealedNames && storageEnvelopeIndex !== 0
 
 /**
  * Returns whether a file needs a scrub to remove plaintext names. Below `Level.sealedNames` the result is
@@ -95,14 +89,14 @@ export class NameSealing {
   /** The id of the active storage data key, or `undefined` if names do not have to be sealed. */
   get keyId(): KeyId | undefined {
     const { level, sidecar } = this
-    return sidecar !== undefined && isRequired(level, sidecar) ? sidecar.active.storage : undefined
+    if (sidecar === undefined || sidecar.storageEnvelopeIndex === 0) return undefined
+    return level >= Level.sealedNames ? sidecar.active.storage : undefined
   }
 }
 
 /** Returns whether a user's key has ever been written to this plaintext file. */
 export function hasHeldKey(stored: StoredReader, groupId: GroupId): boolean {
-  const hasRows = (table: Table) => stored.range(table, { limit: 1, isTolerant: true }).length > 0
-  return revisionOf(stored, groupId) > 0 || hasRows("kv") || hasRows("history")
+  return revisionOf(stored, groupId) > 0 || hasRows(stored, "kv") || hasRows(stored, "history")
 }
 
 /** Computes `NamesRecord.plaintextUntil` for a plaintext file that is about to become a sealed file. */

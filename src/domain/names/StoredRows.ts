@@ -34,6 +34,10 @@ export type Walk = (
   isTolerant?: boolean
 ) => Iterable<Row>
 
+/** Returns whether the table has a row on disk. A damaged row counts. */
+export const hasRows = (stored: StoredReader, table: Table): boolean =>
+  stored.range(table, { limit: 1, isTolerant: true }).length > 0
+
 /** A row to write. An `undefined` value removes the row. */
 export interface StoredChange {
   readonly table: StoredTable
