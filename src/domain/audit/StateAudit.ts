@@ -62,12 +62,8 @@ export class StateAudit {
       else if (SessionRecord.isResult(row.key)) this.addResult(row)
     }
     const last = rows.at(-1)
-    if (last !== undefined) {
-      this.from = StateTransaction.behind(last.key)
-      return
-    }
-    this.from = undefined
-    this.table = tables[tables.indexOf(table) + 1]
+    this.from = last && StateTransaction.behind(last.key)
+    if (last === undefined) this.table = tables[tables.indexOf(table) + 1]
   }
 
   private addValue({ value }: StateTransaction.Row): void {
