@@ -42,7 +42,7 @@ const filled = Effect.gen(function* () {
   return { ...service, cache, cached, expectRepaired, file, flip }
 })
 
-describe("the cache of a service on PostgreSQL", () => {
+describe.concurrent("the cache of a service on PostgreSQL", () => {
   it("is repaired by the restart that a read, a backup, `check` and `status` advise", function* () {
     const { cached, expectRepaired, flip, holder, path, sealog } = yield* filled
     const instance = yield* holder(0, cached)

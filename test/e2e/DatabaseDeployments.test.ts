@@ -16,7 +16,7 @@ const refusalOf = Effect.fnUntraced(function* (instance: Instance) {
   return stderr
 })
 
-describe("a new instance of a service on PostgreSQL", () => {
+describe.concurrent("a new instance of a service on PostgreSQL", () => {
   it("exits without harm if its KEK is wrong or missing, or its release is too old", function* () {
     const { holder, kek, otherKek, start, succeed, term } = yield* fresh
     yield* holder(0, kek)

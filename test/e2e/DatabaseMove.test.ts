@@ -17,7 +17,7 @@ const moveOf = ({ path, url }: Service, directory: string, ...flags: ReadonlyArr
   ...["log", "move", "--data-dir", path(directory), "--database", url, ...flags]
 ]
 
-describe("sealog log move", () => {
+describe.concurrent("sealog log move", () => {
   it("moves a directory in, and a backup of the service under a new name", function* () {
     const service = yield* fresh
     const { addresses, holder, holds, kek, otherKek, path, start, succeed, term } = service

@@ -20,7 +20,7 @@ const cases = versions.slice(versions.indexOf("c634461")).flatMap((release) => [
   [release, "without"]
 ])
 
-describe.each(cases)("a service of release %s, %s its directory", (release, kind) => {
+describe.concurrent.each(cases)("a service of release %s, %s its directory", (release, kind) => {
   it("serves all its data to its access file, and keeps a new write encrypted", function* () {
     const { holder, holds, sealog, server, succeed } = yield* fresh
     const stored = yield* unpackedArchive(`${release}-service.tgz`)

@@ -154,7 +154,10 @@ describe("an untrusted request", () => {
           for (const [tag, payload] of boundaryPayloads) yield* send(tag, payload)
           for (const writes of yield* framesOfWrites) yield* send("KvWriteAll", { writes })
           for (const tag of tags) {
-            for (const payload of yield* payloadsOf(tag)) yield* send(tag, payload)
+            // A page waits for its index, so most generated pages last until the time-out of `send`.
+            const concurrency = tag === "CheckPage" ? 10 : 1
+            const payloads = yield* payloadsOf(tag)
+            yield* Effect.forEach(payloads, (payload) => send(tag, payload), { concurrency })
           }
         }
         yield* Effect.provideContext(put("after", "it"), node)
