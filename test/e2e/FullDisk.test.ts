@@ -55,11 +55,14 @@ const nextTurn = Effect.callback<void>((resume) => void setImmediate(() => resum
 
 const unfill = (path: string): void => rmSync(join(path, "filler"))
 
-/** Removes all but a few MiB of a disk's free space in one step. Retries if a write came in between. */
+/**
+ * Takes a disk's free space below the mark for a halt, in one step. Retries if a write came in between. The
+ * 28 MiB that remain hold the commits that have already passed their check.
+ */
 const shrink = Effect.fnUntraced(function* ({ path, remount }: Mount.Mounted) {
   for (;;) {
     const { bavail, blocks, bsize } = statfsSync(path)
-    const complaint = yield* remount(`size=${(blocks - bavail) * bsize + 8 * Limits.mebibyte}`)
+    const complaint = yield* remount(`size=${(blocks - bavail) * bsize + 28 * Limits.mebibyte}`)
     if (complaint === undefined) return
   }
 })
@@ -285,7 +288,8 @@ describe("sealog serve on a disk that fills up", () => {
             assert.strictEqual(ended.code, 70, ended.stderr)
             assert.match(
               ended.stderr,
-              /halted: the (log|state) could not be written .*only \d+ bytes/
+              /halted: the (log|state) could not be written .*only \d+ bytes/,
+              ended.stderr
             )
           }
           assert.isUndefined(yield* disk.remount("size=512m"))
