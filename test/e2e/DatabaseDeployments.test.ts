@@ -1,5 +1,5 @@
 /** An instance that could not serve the log exits, and the running service does not notice. */
-import { copyFileSync, writeFileSync } from "node:fs"
+import { copyFileSync, readFileSync, writeFileSync } from "node:fs"
 import { describe, expect } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import { fresh, type Instance, it } from "../support/DatabaseService.ts"
@@ -114,6 +114,8 @@ describe.concurrent("a new instance of a service on PostgreSQL", () => {
     yield* Process.stop(first, "SIGTERM")
     yield* restore
     yield* (yield* holder(0, kek)).said(/has a KEK, but the log in the database is not encrypted/)
+    const access = JSON.parse(readFileSync(path("admin"), "utf8"))
+    writeFileSync(path("admin"), JSON.stringify({ ...access, waitSeconds: 2 }))
     expect((yield* sealog("kv", "put", "canary", "1", "--access", path("admin"))).code).toBe(1)
     expect(yield* holds("canary")).toBe(false)
   })

@@ -4,6 +4,8 @@ import { chmodSync, readFileSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
 import { assert, describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
+import * as CommandInProcess from "../support/CommandInProcess.ts"
+import * as HurriedClock from "../support/HurriedClock.ts"
 import * as Process from "../support/ProcessSealog.ts"
 import * as SharedNode from "../support/SharedNode.ts"
 
@@ -24,7 +26,9 @@ interface OpenApi {
 }
 
 /** Starts a node and its gateway. */
-const served = Effect.gen(function* () {
+const serve = Effect.fnUntraced(function* (
+  start: typeof Process.start | typeof CommandInProcess.start
+) {
   const directory = yield* Process.temporaryDirectory
   const node = yield* Process.serve({ directory: join(directory, "data"), nodeName: "a" })
   const tokens = join(directory, "tokens")
@@ -32,7 +36,7 @@ const served = Effect.gen(function* () {
   writeFileSync(tokens, `\uFEFF# callers\r\nshop ${token}\r\n\r\nreport ${reading} read\r\n`)
   chmodSync(tokens, 0o600)
   const at = ["--endpoint", node.address, "--listen", "127.0.0.1:0"]
-  const gateway = yield* Process.start(["http", ...at, "--tokens", tokens, "--json"])
+  const gateway = yield* start(["http", ...at, "--tokens", tokens, "--json"])
   const [line] = yield* gateway.lines(1)
   const { url } = JSON.parse(line!) as { readonly url: string }
   const ask = (path: string, init: RequestInit = {}, shownToken = token) =>
@@ -43,6 +47,8 @@ const served = Effect.gen(function* () {
     })
   return { node, url, ask, tokens, at }
 })
+
+const served = serve(Process.start)
 
 /** The first key precedes every watch, so revision 0 is compacted whichever test watches first. */
 const sharedGateway = SharedNode.make(
@@ -238,11 +244,14 @@ describe("sealog http, in front of a node that no other test uses", () => {
 
   it.live("answers 503 while its node is down, and listens only on loopback", () =>
     Effect.gen(function* () {
-      const { ask, at, node, tokens } = yield* served
+      const { hurry, services } = HurriedClock.make()
+      const { ask, at, node, tokens } = yield* serve((line) =>
+        CommandInProcess.start(line, { services })
+      )
       const beyond = ["http", ...at.slice(0, 2), "--listen", "0.0.0.0:0", "--tokens", tokens]
       Process.assertRefused(yield* Process.sealog(...beyond), /use a TLS proxy for remote clients/)
       assert.strictEqual((yield* ask("/v1/health")).status, 200)
-      yield* Process.stop(node, "SIGKILL")
+      yield* Effect.andThen(Process.stop(node, "SIGKILL"), hurry)
       const { status } = yield* ask("/v1/keys/a")
       assert.strictEqual(status, 503)
       // The gateway reuses the result of a probe for a moment.

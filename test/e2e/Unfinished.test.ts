@@ -2,6 +2,9 @@
 import { join } from "node:path"
 import { assert, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
+import { answered } from "../../scripts/processes/Asking.ts"
+import * as CommandInProcess from "../support/CommandInProcess.ts"
+import * as HurriedClock from "../support/HurriedClock.ts"
 import * as ProcessCluster from "../support/ProcessCluster.ts"
 import * as Process from "../support/ProcessSealog.ts"
 
@@ -65,13 +68,13 @@ it.live(
 
       // A program carries on while a member is down, but the command must not report success.
       yield* Process.stop(joining, "SIGKILL")
-      const again = yield* Process.sealog(
-        "encryption",
-        "enable",
-        "--yes",
-        ...ProcessCluster.socketOf(first)
-      )
-      assert.strictEqual(again.code, 1)
-      assert.include(again.stderr, newcomer.nodeName)
+      const { hurry, services } = HurriedClock.make()
+      const line = ["encryption", "enable", "--yes", ...ProcessCluster.socketOf(first)]
+      const again = yield* CommandInProcess.start(line, { services })
+      const isWaiting = Effect.sync(() => /waiting for an answer/.test(again.stderr()) || undefined)
+      yield* Effect.raceFirst(answered(isWaiting), again.end)
+      const { code, stderr } = yield* Effect.andThen(hurry, again.end)
+      assert.strictEqual(code, 1)
+      assert.include(stderr, newcomer.nodeName)
     })
 )

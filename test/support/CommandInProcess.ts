@@ -137,7 +137,8 @@ const begin = (
     end: Effect.map(Effect.tap(Fiber.await(fiber), allEnded), endedWith),
     fibers,
     lines: stdout.lines,
-    errorLines: stderr.lines
+    errorLines: stderr.lines,
+    errorText: stderr.text
   }
 }
 
@@ -171,7 +172,9 @@ export const start = Effect.fnUntraced(function* (
     /** Waits for the first `count` lines on stdout. */
     lines: (count: number) => whileRunning(count, running.lines(count)),
     /** Waits for the first `count` lines on stderr. */
-    errorLines: (count: number) => whileRunning(count, running.errorLines(count))
+    errorLines: (count: number) => whileRunning(count, running.errorLines(count)),
+    /** What the command has written to stderr so far. */
+    stderr: running.errorText
   }
 })
 

@@ -63,7 +63,7 @@ describe("the Raft simulation's safety checks detect a planted bug", () => {
   /** Seeds that are known to detect a bug that few seeds detect. They are tried first. */
   const promising: Readonly<Partial<Record<PlantedBug, ReadonlyArray<number>>>> = {
     commitsEarlierTerms: [196, 431, 855],
-    snapshotLosesTail: [1531, 2618]
+    snapshotLosesTail: [1741]
   }
 
   /** Returns the first seed whose run fails, and the violation that the run reports. */
