@@ -16,7 +16,7 @@ const expectLoss = Effect.fnUntraced(function* (instance: Instance) {
   return stderr
 })
 
-describe.concurrent("a service on PostgreSQL", () => {
+describe("a service on PostgreSQL", () => {
   it("is not ready while commits hang, even when idle, and goes on after a restart without a takeover", function* () {
     const { holder, kek, sealog, server, standby, succeed, term } = yield* fresh
     const first = yield* holder(0, kek)

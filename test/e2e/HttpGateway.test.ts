@@ -5,9 +5,9 @@ import { join } from "node:path"
 import { assert, describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as CommandInProcess from "../support/CommandInProcess.ts"
-import * as HurriedClock from "../support/HurriedClock.ts"
 import * as Process from "../support/ProcessSealog.ts"
 import * as SharedNode from "../support/SharedNode.ts"
+import * as SkippingClock from "../support/SkippingClock.ts"
 
 const page = readFileSync(join(import.meta.dirname, "../../docs/operate/http.md"), "utf8")
 /** Each documented command, with its expected output. */
@@ -244,14 +244,15 @@ describe("sealog http, in front of a node that no other test uses", () => {
 
   it.live("answers 503 while its node is down, and listens only on loopback", () =>
     Effect.gen(function* () {
-      const { hurry, services } = HurriedClock.make()
+      const { services, skip } = SkippingClock.make()
       const { ask, at, node, tokens } = yield* serve((line) =>
         CommandInProcess.start(line, { services })
       )
       const beyond = ["http", ...at.slice(0, 2), "--listen", "0.0.0.0:0", "--tokens", tokens]
       Process.assertRefused(yield* Process.sealog(...beyond), /use a TLS proxy for remote clients/)
       assert.strictEqual((yield* ask("/v1/health")).status, 200)
-      yield* Effect.andThen(Process.stop(node, "SIGKILL"), hurry)
+      yield* Process.stop(node, "SIGKILL")
+      yield* skip(1_000).pipe(Effect.delay(50), Effect.forever, Effect.forkScoped)
       const { status } = yield* ask("/v1/keys/a")
       assert.strictEqual(status, 503)
       // The gateway reuses the result of a probe for a moment.

@@ -4,9 +4,9 @@ import { assert, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import { answered } from "../../scripts/processes/Asking.ts"
 import * as CommandInProcess from "../support/CommandInProcess.ts"
-import * as HurriedClock from "../support/HurriedClock.ts"
 import * as ProcessCluster from "../support/ProcessCluster.ts"
 import * as Process from "../support/ProcessSealog.ts"
+import * as SkippingClock from "../support/SkippingClock.ts"
 
 /** Returns the steps that `status --check` reports, and checks that its exit code agrees. */
 const missingSteps = Effect.fnUntraced(function* (place: ProcessCluster.Place) {
@@ -68,13 +68,13 @@ it.live(
 
       // A program carries on while a member is down, but the command must not report success.
       yield* Process.stop(joining, "SIGKILL")
-      const { hurry, services } = HurriedClock.make()
+      const { services, skip } = SkippingClock.make()
       const line = ["encryption", "enable", "--yes", ...ProcessCluster.socketOf(first)]
       const again = yield* CommandInProcess.start(line, { services })
       const isWaiting = Effect.sync(() => /waiting for an answer/.test(again.stderr()) || undefined)
       yield* Effect.raceFirst(answered(isWaiting), again.end)
-      const { code, stderr } = yield* Effect.andThen(hurry, again.end)
+      const { code, stderr } = yield* Effect.andThen(skip(60_000), again.end)
       assert.strictEqual(code, 1)
-      assert.include(stderr, newcomer.nodeName)
+      assert.match(stderr, /n3 does not answer.*\(ScrubHeldUp\)$/m)
     })
 )
