@@ -19,6 +19,8 @@ import * as TcpNode from "../../support/TcpNode.ts"
 const proxyTo = (target: Endpoint) => Proxy.open({ target, random: () => 0 })
 const metered = (bytesPerSecond: number) =>
   Link.joined({ toTarget: Link.slow(bytesPerSecond), toClient: Link.slow(bytesPerSecond) })
+const bytesThrough = (proxy: Proxy.Proxy) =>
+  proxy.status().connections.reduce((sum, { bytesPassed }) => sum + bytesPassed.toTarget, 0)
 const megabit = 125_000
 const key = Buffer.from("k")
 
@@ -40,24 +42,20 @@ const narrowed = Effect.fnUntraced(function* (bytesPerSecond: number) {
     nodes.every(({ applier }) => applier.position.index === leads()?.engine.status().lastIndex)
   yield* until(isLevel)
   const leader = leads()!
-  for (const [at, proxy] of proxies.entries()) {
-    if (nodes[at] !== leader) proxy.set(metered(bytesPerSecond))
-  }
+  const ways = proxies.filter((_, at) => nodes[at] !== leader)
+  for (const way of ways) way.set(metered(bytesPerSecond))
   const followers = nodes.filter((node) => node !== leader)
-  return { leader, followers, proxies, before: leader.engine.status() }
+  return { leader, followers, ways, before: leader.engine.status() }
 })
 
 describe("an entry that takes several election time-outs to arrive", () => {
   it.live("is sent once, causes no election, and confirms no read on its way", () =>
     Effect.gen(function* () {
-      const { before, followers, leader, proxies } = yield* narrowed(megabit)
-      const passedBytes = () =>
-        proxies
-          .flatMap((proxy) => proxy.status().connections)
-          .reduce((sum, { bytesPassed }) => sum + bytesPassed.toTarget, 0)
+      const { before, followers, leader, ways } = yield* narrowed(megabit)
       const value = Buffer.alloc(512 * Limits.kibibyte)
       const put = yield* Effect.forkScoped(leader.store.put(key, value))
-      yield* until(() => leader.engine.status().lastIndex > before.lastIndex)
+      // After a reconnection the entry may wait for a probe, and a real heartbeat rightly goes first.
+      yield* until(() => ways.every((way) => bytesThrough(way) > value.length / 8))
       // A lease's renewal needs the same confirmation.
       yield* Effect.eventually(Effect.delay(leader.engine.readIndex, 10))
       expect(followers.some(({ engine }) => engine.status().lastIndex > before.lastIndex)).toBe(
@@ -65,8 +63,9 @@ describe("an entry that takes several election time-outs to arrive", () => {
       )
       expect(leader.engine.status()).toMatchObject({ role: "Leader", term: before.term })
       yield* Fiber.join(put)
-      expect(passedBytes()).toBeGreaterThan(value.length)
-      expect(passedBytes()).toBeLessThan(1.2 * followers.length * value.length)
+      const passedBytes = ways.reduce((sum, way) => sum + bytesThrough(way), 0)
+      expect(passedBytes).toBeGreaterThan(value.length)
+      expect(passedBytes).toBeLessThan(1.2 * followers.length * value.length)
     }).pipe(Effect.scoped)
   )
 
