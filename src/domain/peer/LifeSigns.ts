@@ -16,14 +16,17 @@ const averagedTicks = 10
 /** The mutable state of one inbound connection. */
 export class LifeSigns {
   private readonly tickMillis: number
-  private sign: Heartbeat | undefined = undefined
-  private hasFrameEnded = false
+  private sign: Heartbeat | undefined
+  /** Starts as true, because the bytes of the handshake give no sign. */
+  private hasFrameEnded = true
   private bytesRead = 0
   /** How far the arriving frame is ahead of the lowest rate. Negative if it is behind. */
   private aheadBytes = 0
 
-  constructor(tickMillis: number) {
+  /** A large frame can be a connection's first, so the sign of the peer's `previous` one stays. */
+  constructor(tickMillis: number, previous?: LifeSigns) {
     this.tickMillis = tickMillis
+    this.sign = previous?.sign
   }
 
   /** Notes the messages of a complete frame. */

@@ -14,6 +14,7 @@ import * as Endpoint from "../../domain/Endpoint.ts"
 import type { MemberId, Pin } from "../../domain/Ids.ts"
 import type { PeerRefused } from "../../domain/peer/Errors.ts"
 import type * as Handshake from "../../domain/peer/Handshake.ts"
+import { LifeSigns } from "../../domain/peer/LifeSigns.ts"
 import type { Connection, Known, Peer, Receiver } from "../../services/peer/Transport.ts"
 import type { PeerSender } from "./Sender.ts"
 import type { PeerSocket } from "./Socket.ts"
@@ -68,6 +69,7 @@ export class PeerTable {
   /** For each inbound connection, sends the peer vouchers for its new key. */
   private readonly vouchers = new WeakMap<PeerSocket, (pin?: Pin) => void>()
   private readonly receivedBefore = new Map<MemberId, number>()
+  private readonly signs = new Map<MemberId, LifeSigns>()
   /**
    * For each peer, the reasons for refusal that were already logged, so that each reason is logged once. All
    * unknown nodes share the map key `undefined`, because they could otherwise fill the map with false ids.
@@ -239,6 +241,13 @@ export class PeerTable {
     this.entries.set(memberId, { ...this.start(peer), newcomer: greeting })
   }
 
+  /** Returns the signs of life for the peer's new inbound connection. */
+  newSigns(peer: MemberId, tickMillis: number): LifeSigns {
+    const signs = new LifeSigns(tickMillis, this.signs.get(peer))
+    this.signs.set(peer, signs)
+    return signs
+  }
+
   /** Returns how many bytes the peer has sent. */
   heard(peer: MemberId): number {
     return this.receivedOf(peer, this.inbound.get(peer))
@@ -302,6 +311,7 @@ export class PeerTable {
     this.requestSockets.delete(peer)
     this.reportedRefusals.delete(peer)
     this.receivedBefore.delete(peer)
+    this.signs.delete(peer)
     this.newAddresses.delete(peer)
   }
 }

@@ -57,6 +57,14 @@ describe("an arriving frame", () => {
   })
 })
 
+it("a new connection gives the sign of the previous one, but not for its handshake", () => {
+  const previous = new LifeSigns(tickMillis)
+  previous.received([heartbeat])
+  const signs = new LifeSigns(tickMillis, previous)
+  expect(signs.tick({ bytesRead: linkBytes, peerCount: 2 })).toBeUndefined()
+  expect(signs.tick({ bytesRead: 2 * linkBytes, peerCount: 2 })).toMatchObject(ends)
+})
+
 it("signs of life keep a leader and its follower, but commit nothing and confirm no read", () => {
   const leader = new Node().lead()
   const follower = new Node({ id: 2 })

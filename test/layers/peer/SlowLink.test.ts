@@ -9,7 +9,7 @@ import * as Limits from "../../../src/domain/Limits.ts"
 import * as BootstrapList from "../../../src/domain/peer/BootstrapList.ts"
 import { MemoryDisk } from "../../../src/layers/storage/MemoryDisk.ts"
 import { installSnapshot } from "../../contracts/SnapshotTransfer.ts"
-import { allKnown, until } from "../../contracts/Transport.ts"
+import { allKnown, numbered, until } from "../../contracts/Transport.ts"
 import * as Link from "../../nemesis/Link.ts"
 import * as Proxy from "../../nemesis/Proxy.ts"
 import { peerOf } from "../../support/PeerIdentities.ts"
@@ -77,6 +77,30 @@ describe("an entry that takes several election time-outs to arrive", () => {
     }).pipe(Effect.scoped)
   )
 })
+
+it.live("a large entry gives signs of life even as the first message of a new connection", () =>
+  Effect.gen(function* () {
+    const [one, two] = [yield* openMember(1), yield* openMember(2)]
+    const toTwo = yield* proxyTo(two.address)
+    one.post.transport.setPeers([peerOf(2, toTwo.address.port)], allKnown)
+    two.post.transport.setPeers([peerOf(1, one.address.port)], allKnown)
+    const isConnected = () => one.post.transport.connections()[0]!.isConnected
+    const heartbeat = numbered(1, 2, 7)
+    yield* until(isConnected)
+    one.post.transport.send([heartbeat])
+    yield* until(() => two.post.messages.length > 0)
+    toTwo.set(Link.cut)
+    yield* until(() => !isConnected())
+    toTwo.set(metered(megabit))
+    yield* until(isConnected)
+    const { from, term, to } = heartbeat
+    const entries = [{ term, index: 1, kind: "normal", data: Buffer.alloc(256 * Limits.kibibyte) }]
+    const previous = { term: 0, index: 0 }
+    one.post.transport.send([{ _tag: "Append", from, to, term, previous, entries, commit: 0 }])
+    yield* until(() => two.post.messages.some(({ _tag }) => _tag === "Append"))
+    expect(two.post.messages).toContainEqual({ ...heartbeat, readPosition: 0 })
+  }).pipe(Effect.scoped)
+)
 
 it.live(
   "a snapshot arrives although one of its chunks takes longer than the time-out for a stall",
