@@ -111,8 +111,11 @@ describe("a connection whose bytes stop", () => {
       proxy.status().connections.reduce((sum, one) => sum + one.bytesPassed.toClient, 0)
     const before = passed()
     proxy.set(metered(100_000))
-    const read = yield* Effect.forkChild(Effect.flip(log.read({ after: start, bytesMax: 0 })))
-    yield* eventually(Effect.sync(() => (passed() - before > 32 * kibibyte ? true : undefined)))
+    const hasBegun = () => passed() - before > 32 * kibibyte
+    // A starved machine can delay the first byte.
+    const reading = Effect.retry(log.read({ after: start, bytesMax: 0 }), { until: hasBegun })
+    const read = yield* Effect.forkChild(Effect.flip(reading))
+    yield* eventually(Effect.sync(() => (hasBegun() ? true : undefined)))
     proxy.set(Link.blackHole())
     expect((yield* Fiber.join(read)).message).toContain(usualLimit)
     proxy.set(Link.cut)

@@ -55,15 +55,16 @@ describe("a forwarded request", () => {
       Effect.gen(function* () {
         const { done, script } = acceptingLeader(stranger)
         const taken = yield* serve(script)
+        let attempts = 0
+        // After three attempts the follower knows no leader, so no write is under way at the time-out.
+        const beforeWrite = Effect.suspend(() =>
+          Effect.fail(++attempts > 3 ? nobody : new NotLeader({ leader: 2 }))
+        )
         const connectToFollower = (proposalTimeoutMillis: number) =>
           Effect.flatMap(
-            serve(
-              following(() => taken),
-              { proposalTimeoutMillis }
-            ),
+            serve({ ...following(() => taken), beforeWrite }, { proposalTimeoutMillis }),
             PlainClient.connect
           )
-        // A write's time-out also limits its last attempt, which needs time for the stranger's refusal.
         const writer = yield* connectToFollower(2_500)
         assert.deepStrictEqual(yield* Effect.flip(writer.put("k", "v")), nobody)
         const client = yield* connectToFollower(250)

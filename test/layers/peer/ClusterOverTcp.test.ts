@@ -28,7 +28,18 @@ it.live(
           concurrency: "unbounded"
         })
         const leads = () => nodes.find(({ engine }) => engine.intake()._tag === "Open")
-        yield* until(() => leads() !== undefined)
+        // The members reconnect after the founding. Two of them must be a quorum from here on.
+        yield* Effect.eventually(
+          Effect.andThen(
+            until(() => leads() !== undefined),
+            () => leads()!.store.put(bytes("first"), bytes("v"))
+          )
+        )
+        yield* until(() =>
+          nodes.every(
+            ({ applier }) => applier.position.index === leads()?.engine.status().lastIndex
+          )
+        )
         const leader = leads()!
         const away = nodes.findIndex((node) => node !== leader)
         yield* nodes[away]!.stop
