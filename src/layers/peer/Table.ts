@@ -244,7 +244,7 @@ export class PeerTable {
   /** Returns the signs of life for the peer's new inbound connection. */
   newSigns(peer: MemberId, tickMillis: number): LifeSigns {
     const signs = new LifeSigns(tickMillis, this.signs.get(peer))
-    this.signs.set(peer, signs)
+    if (this.entries.has(peer)) this.signs.set(peer, signs)
     return signs
   }
 
