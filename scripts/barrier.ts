@@ -35,7 +35,12 @@ const cutOver = Effect.fnUntraced(function* (number: number) {
   const kekFile = join(directory, "kek")
   const { code, stderr } = yield* NodeProcess.run("kek", "generate", "--out", kekFile)
   if (code !== 0) return yield* new BarrierRefused({ message: stderr.trim() })
-  const cluster = yield* Cluster.start({ directory, names, kekFile })
+  const cluster = yield* Cluster.start({
+    directory,
+    names,
+    kekFile,
+    launch: NodeProcess.inPlaintext
+  })
   const endpoints = names.map(cluster.endpointOf)
   const ledger = new Writers.Ledger()
   const writing = yield* Effect.forkScoped(Writers.run(endpoints, clientCount, ledger))

@@ -31,15 +31,12 @@ export const start = Effect.fnUntraced(function* (
   const directory = yield* TemporaryDirectory.make("cluster-bench")
   const kekFile = join(directory, "kek")
   yield* NodeProcess.mustRun("kek", "generate", "--out", kekFile)
-  const cluster = yield* Cluster.start({ directory, names, kekFile, places, program })
+  const launch = { beginsInPlaintext: stage === "plaintext" }
+  const cluster = yield* Cluster.start({ directory, names, kekFile, launch, places, program })
   const leaderName = yield* cluster.leader
   const leader = cluster.endpointOf(leaderName)
   // The admin client gets all endpoints, so that it survives an election.
   const admin = yield* PlainClient.connect(names.map(cluster.endpointOf))
-  if (stage !== "plaintext") {
-    yield* admin.enableStorageEnvelope
-    yield* admin.enableRaftEnvelope
-  }
   return {
     ...cluster,
     admin,

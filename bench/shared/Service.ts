@@ -29,8 +29,6 @@ export interface Options {
   readonly seconds: number
 }
 
-const launch = { environment: { SEALOG_BEGIN_IN_PLAINTEXT: "false" } }
-
 const makePlace = Effect.fnUntraced(function* (url: string) {
   const directory = yield* TemporaryDirectory.make("service-bench")
   const kekFile = join(directory, "kek")
@@ -41,11 +39,9 @@ const makePlace = Effect.fnUntraced(function* (url: string) {
   return {
     /** Returns the flags for a new data directory. */
     empty,
-    onDisk: Effect.suspend(() =>
-      NodeProcess.start([...common, ...empty(), "--name", "n1"], launch)
-    ),
+    onDisk: Effect.suspend(() => NodeProcess.start([...common, ...empty(), "--name", "n1"])),
     instance: (log: string, state: ReadonlyArray<string> = empty()) =>
-      NodeProcess.start([...common, ...state, "--database", url, "--database-log", log], launch)
+      NodeProcess.start([...common, ...state, "--database", url, "--database-log", log])
   }
 })
 type Place = Effect.Success<ReturnType<typeof makePlace>>

@@ -79,9 +79,7 @@ const drive = (mix: Mix.Mix): Effect.Effect<ReadonlyArray<Counts>, never, Scope.
 const start = Effect.fnUntraced(function* (directory: string, sampleMillis: number) {
   process.env.SOAK_DIRECTORY = directory
   yield* Effect.promise(() => import(probe))
-  const launch = {
-    environment: { NODE_OPTIONS: `--import=${probe}`, SEALOG_BEGIN_IN_PLAINTEXT: "false" }
-  }
+  const launch = { environment: { NODE_OPTIONS: `--import=${probe}` } }
   const kekFile = join(directory, "kek")
   yield* NodeProcess.mustRun("kek", "generate", "--out", kekFile)
   const cluster = yield* Cluster.start({ directory, names, kekFile, launch })

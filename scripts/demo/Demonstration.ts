@@ -50,7 +50,8 @@ const openStage = Effect.fnUntraced(function* (say: Say, { cluster: options, isA
     [generateKek(join(directory, "kek")), generateKek(join(directory, "wrong-kek"))],
     { concurrency: "unbounded" }
   )
-  const cluster = yield* Cluster.start({ directory, names, kekFile, ...options })
+  const launch = NodeProcess.inPlaintext
+  const cluster = yield* Cluster.start({ directory, names, kekFile, launch, ...options })
   const operator = yield* PlainClient.connect(names.map(cluster.endpointOf))
   const leader = yield* cluster.leader
   yield* say(`${names.join(", ")} are one cluster, ${leader} leads; ${clientCount} clients begin`)

@@ -57,12 +57,15 @@ const makeStage = Effect.fnUntraced(function* ({ isPlanted, seed }: Options) {
   const isEncrypted = seed % 2 === 0 && !isPlanted
   const environment = {
     SEALOG_TEST_LEVEL: isPlanted ? "11" : "12",
-    NODE_COMPILE_CACHE: join(directory, "cache"),
-    SEALOG_BEGIN_IN_PLAINTEXT: `${!isEncrypted}`
+    NODE_COMPILE_CACHE: join(directory, "cache")
   }
   // A crash must leave no core file. The optimizing compiler would cost more than it saves in such short
   // lives.
-  const launch = { environment, wrapper: ["sh", "-c", 'ulimit -c 0; exec "$0" --max-opt=1 "$@"'] }
+  const launch = {
+    environment,
+    beginsInPlaintext: !isEncrypted,
+    wrapper: ["sh", "-c", 'ulimit -c 0; exec "$0" --max-opt=1 "$@"']
+  }
   const cluster = yield* Cluster.start({ directory, names, kekFile, launch })
   yield* cluster.leader
   const members = yield* Effect.forEach(names, (name) =>

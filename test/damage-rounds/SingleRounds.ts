@@ -56,11 +56,8 @@ const valueFor = (key: string): string => `value of ${key} `.repeat(key.endsWith
 const nameOf = ({ isEncrypted, isKilled }: Variant): string =>
   `${isEncrypted ? "encrypted" : "plaintext"}-${isKilled ? "killed" : "stopped"}`
 
-const launchIn = (folder: string, isEncrypted = false): NodeProcess.Launch => ({
-  environment: {
-    NODE_COMPILE_CACHE: join(folder, "cache"),
-    SEALOG_BEGIN_IN_PLAINTEXT: `${!isEncrypted}`
-  },
+const launchIn = (folder: string): NodeProcess.Launch => ({
+  environment: { NODE_COMPILE_CACHE: join(folder, "cache") },
   wrapper: ["sh", "-c", 'ulimit -c 0; exec "$0" --max-opt=1 "$@"']
 })
 
@@ -90,7 +87,7 @@ export const prepare = Effect.fnUntraced(function* (folder: string, variant: Var
   mkdirSync(folder, { recursive: true })
   rmSync(directory, { recursive: true, force: true })
   writeFileSync(join(folder, "kek"), "5a17".repeat(16), { mode: 0o600 })
-  const launch = launchIn(folder, variant.isEncrypted)
+  const launch = { ...launchIn(folder), beginsInPlaintext: !variant.isEncrypted }
   const node = yield* NodeProcess.serve({ ...optionsOf(folder, directory), launch })
   const client = yield* PlainClient.connect(node.endpoint)
   const putAll = (some: ReadonlyArray<string>, textOf: (key: string) => string) =>

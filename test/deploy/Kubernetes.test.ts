@@ -149,7 +149,6 @@ describe("deploy/kubernetes.yaml", () => {
         )
         expect(yield* members).toEqual(Pods.names)
 
-        yield* on("sealog-0", "encryption", "enable-storage-envelope")
         const written = "/var/lib/sealog/shop.access"
         yield* on("sealog-0", ...["access", "add", "shop", "--role", "write", "--out", written])
         const file = join(pods.volumeOf("sealog-0", "data"), "shop.access")

@@ -108,8 +108,6 @@ export const run = Effect.fnUntraced(function* (
   const connect = (name: string) => PlainClient.connect(cluster.endpointOf(name))
   const count = Math.ceil((mebibytes * Limits.mebibyte) / valueBytes)
   const client = yield* connect("n1")
-  yield* client.enableStorageEnvelope
-  yield* client.enableRaftEnvelope
   const put = (at: number) => client.put(keyOf(at), valueOf(at))
   yield* Effect.forEach(Array(count).keys(), put, { concurrency: 8, discard: true })
   yield* say(`${count} values of 64 KiB written`)

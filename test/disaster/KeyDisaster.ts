@@ -39,8 +39,6 @@ export const run = Effect.fnUntraced(function* (say: (text: string) => Effect.Ef
   const at = ["--endpoint", endpoints.map(Endpoint.format).join(",")]
   const connect = PlainClient.connect(endpoints)
   const client = yield* connect
-  yield* client.enableStorageEnvelope
-  yield* client.enableRaftEnvelope
   yield* client.put("first", "written under the first KEK")
 
   /** Starts n3 with these flags, and fails unless it refuses to start with a matching error. */

@@ -11,7 +11,15 @@ import * as PlainClient from "../../scripts/processes/PlainClient.ts"
 import * as Quiet from "../../scripts/processes/Quiet.ts"
 import * as AccessFile from "../../src/domain/access/AccessFile.ts"
 import * as ProcessCluster from "../support/ProcessCluster.ts"
-import { assertRefused, fresh, json, sealog, temporaryDirectory } from "../support/ProcessSealog.ts"
+import {
+  assertRefused,
+  fresh,
+  freshInPlaintext,
+  json,
+  sealog,
+  serve,
+  temporaryDirectory
+} from "../support/ProcessSealog.ts"
 
 const { places, serveAt, startAt } = ProcessCluster
 
@@ -46,11 +54,6 @@ describe("clients with access files", () => {
         const directory = yield* temporaryDirectory
         const [appFile, opsFile] = [join(directory, "app"), join(directory, "ops")]
         const app = ["add", "app", "--role", "write", "--prefix", "orders/", "--out", appFile]
-        assertRefused(
-          yield* sealog("access", ...app, ...socketOf(one)),
-          /`sealog encryption enable`/
-        )
-        yield* done("encryption", "enable-storage-envelope", ...socketOf(one))
         yield* done("kv", "put", "other", "1", "--endpoint", two.listen)
 
         yield* Quiet.wait(all)
@@ -125,12 +128,20 @@ describe("clients with access files", () => {
           yield* sealog("status", "--endpoint", place.listen),
           /no node can be reached at/
         )
-        yield* done("encryption", "enable-storage-envelope", ...socketOf(place))
         const out = join(yield* temporaryDirectory, "app")
         yield* done("access", "add", "app", "--role", "read", "--out", out, ...socketOf(place))
         const status = json(yield* sealog("status", "--json", "--access", out))
         expect(status).toMatchObject({ members: [{ endpoint: place.listen }] })
       })
+  )
+
+  live("cannot be added to a plaintext cluster, and the error names `encryption enable`", () =>
+    Effect.gen(function* () {
+      const node = yield* serve(yield* freshInPlaintext)
+      const out = join(yield* temporaryDirectory, "app")
+      const add = ["access", "add", "app", "--role", "read", "--out", out]
+      assertRefused(yield* sealog(...add, ...socketOf(node)), /`sealog encryption enable`/)
+    })
   )
 
   live("refuse a cluster whose fingerprint does not match the file", () =>
@@ -140,7 +151,6 @@ describe("clients with access files", () => {
       for (const place of [own, other]) {
         const { kekFile } = yield* fresh
         yield* serveAt(place, ["--kek-file", kekFile])
-        yield* done("encryption", "enable-storage-envelope", ...socketOf(place))
       }
       yield* done("access", "add", "app", "--role", "read", "--out", out, ...socketOf(own))
       const statusResult = yield* sealog("status", "--access", out, "--endpoint", other.listen)
@@ -156,7 +166,6 @@ describe("clients with access files", () => {
         const { kekFile } = yield* fresh
         const kek = ["--kek-file", kekFile]
         yield* serveAt(one, [...kek, "--peer-listen", one.peer])
-        yield* done("encryption", "enable-storage-envelope", ...socketOf(one))
         const directory = yield* temporaryDirectory
         for (const name of ["gone", "stays"]) {
           const out = join(directory, name)

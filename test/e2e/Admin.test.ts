@@ -94,7 +94,7 @@ describe("the commands `status`, `encryption`, `log dump` and `sidecar dump`", (
     "take a node through the cutover, and show the cutover index in the dumps of the stopped node",
     () =>
       Effect.gen(function* () {
-        const options = yield* Process.fresh
+        const options = yield* Process.freshInPlaintext
         const at = ["--data-dir", options.directory]
         const node = yield* Process.serve(options)
         const { cutoverIndex, storageEnvelopeIndex } = yield* throughAllPhases(node.endpoint)
@@ -154,7 +154,7 @@ describe("the commands `status`, `encryption`, `log dump` and `sidecar dump`", (
     "print the same log dump even if the stored state lags behind the log, as after a crash",
     () =>
       Effect.gen(function* () {
-        const options = yield* Process.fresh
+        const options = yield* Process.freshInPlaintext
         const { directory } = options
         const { state } = StoppedDirectory.environments(directory)
         const first = yield* Process.serve(options)

@@ -2,9 +2,11 @@
  * SPEC §18: whoever encrypts a running cluster gets to "nothing is left in clear", step by step, and then a
  * search of the disks finds nothing either.
  */
+
 import { assert, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as DiskScan from "../../scripts/processes/DiskScan.ts"
+import { inPlaintext } from "../../scripts/processes/NodeProcess.ts"
 import * as Endpoint from "../../src/domain/Endpoint.ts"
 import * as ProcessCluster from "../support/ProcessCluster.ts"
 import { json, sealog } from "../support/ProcessSealog.ts"
@@ -15,7 +17,7 @@ it.live(
   "after the cutover, `encryption audit` finds no plaintext once `encryption rewrite` and `encryption scrub` have run",
   () =>
     Effect.gen(function* () {
-      const cluster = yield* ProcessCluster.startWithKek()
+      const cluster = yield* ProcessCluster.startWithKek(inPlaintext)
       const { directoryOf, names } = cluster
       const at = [
         "--endpoint",

@@ -2,9 +2,11 @@
  * SPEC §14: before a cluster is encrypted, every member proves that it can use the keys. The test uses real
  * processes: one without a KEK, one with a different KEK, and one that is stopped.
  */
+
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import { answered } from "../../scripts/processes/Asking.ts"
+import { inPlaintext } from "../../scripts/processes/NodeProcess.ts"
 import * as Quiet from "../../scripts/processes/Quiet.ts"
 import * as ProcessCluster from "../support/ProcessCluster.ts"
 import * as Process from "../support/ProcessSealog.ts"
@@ -24,7 +26,7 @@ describe("the capability check that precedes encryption", () => {
         const { kekFile: wrong } = yield* Process.fresh
         const list = ProcessCluster.bootstrapFlags(places)
         const serve = (place: ProcessCluster.Place, ...kek: ReadonlyArray<string>) =>
-          ProcessCluster.serveAt(place, [...list, ...kek])
+          ProcessCluster.serveAt(place, [...list, ...kek], inPlaintext)
         const started = yield* Effect.all(
           [serve(one, "--kek-file", right), serve(two, "--kek-file", wrong), serve(three)],
           { concurrency: "unbounded" }

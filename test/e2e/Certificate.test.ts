@@ -77,7 +77,6 @@ describe("a node that is monitored from another machine", () => {
       expect(yield* ask("/metrics")).toMatchObject({ status: 403 })
 
       const socket = ["--endpoint", join(place.directory, "SOCKET")]
-      yield* done("encryption", "enable-storage-envelope", ...socket)
       const add = ["access", "add", "watcher", "--role", "metrics", "--out", of("watcher")]
       yield* done(...add, ...socket)
       const pem = yield* sealog(

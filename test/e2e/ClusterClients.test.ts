@@ -1,6 +1,8 @@
 /** SPEC §9: a client of a real cluster may send any request to any member. */
+
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
+import { inPlaintext } from "../../scripts/processes/NodeProcess.ts"
 import * as PlainClient from "../../scripts/processes/PlainClient.ts"
 import * as ProcessCluster from "../support/ProcessCluster.ts"
 import * as Process from "../support/ProcessSealog.ts"
@@ -11,7 +13,10 @@ describe("clients of a cluster", () => {
     () =>
       Effect.gen(function* () {
         const { kekFile } = yield* Process.fresh
-        const { endpoints, names, ...cluster } = yield* ProcessCluster.start({ kekFile })
+        const { endpoints, names, ...cluster } = yield* ProcessCluster.start({
+          kekFile,
+          launch: inPlaintext
+        })
         const leader = yield* cluster.leader
         const clients = yield* Effect.forEach(endpoints, (endpoint) =>
           PlainClient.connect(endpoint)

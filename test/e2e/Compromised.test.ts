@@ -31,7 +31,6 @@ it.live(
       const { nodes } = yield* ProcessCluster.founded(all, () => ["--kek-file", kekFile])
       const socket = ["--endpoint", join(all[0]!.directory, "SOCKET")]
       const out = join(yield* temporaryDirectory, "app")
-      yield* succeed("encryption", "enable-storage-envelope", ...socket)
       yield* succeed("access", "add", "app", "--role", "write", "--out", out, ...socket)
       yield* succeed("encryption", "slot", "add", "safe", "--recovery", ...socket)
       const before = json(yield* sealog("encryption", "status", "--json", ...socket))

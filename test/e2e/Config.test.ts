@@ -143,7 +143,6 @@ describe("the configuration of a node", () => {
       Effect.gen(function* () {
         const [place] = (yield* ProcessCluster.places(1)) as [ProcessCluster.Place]
         const environment = {
-          SEALOG_BEGIN_IN_PLAINTEXT: "",
           SEALOG_KEK_FILE: "",
           SEALOG_KEK_COMMAND: `echo ${"1f".repeat(32)}`
         }

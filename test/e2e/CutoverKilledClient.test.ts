@@ -13,12 +13,12 @@ import * as Process from "../support/ProcessSealog.ts"
 const { json, sealog, serve, start, stop } = Process
 
 const heldNode = BuiltPrograms.pathOf("test/support/ProcessHeldNode.ts")
-const launch = { wrapper: [process.execPath, heldNode] }
+const wrapper = [process.execPath, heldNode]
 
 /** Starts a cutover and kills its client while the marker is still waiting for the disk. */
 const killedInMidCutover = Effect.gen(function* () {
-  const options = yield* Process.fresh
-  const node = yield* serve({ ...options, launch })
+  const options = yield* Process.freshInPlaintext
+  const node = yield* serve({ ...options, launch: { ...options.launch, wrapper } })
   const at = ["--endpoint", Endpoint.format(node.endpoint), "--json"]
   const client = yield* PlainClient.connect(node.endpoint)
   yield* client.put("k", "before")

@@ -7,8 +7,7 @@ import * as Process from "../support/ProcessSealog.ts"
 
 /** Leaves a stopped node in `n1`, which holds one key. */
 const stoppedNode = Effect.fnUntraced(function* ({ path }: Service, flags: ReadonlyArray<string>) {
-  const launch = { environment: { SEALOG_BEGIN_IN_PLAINTEXT: "false" } }
-  const node = yield* Process.serve({ directory: path("n1"), nodeName: "n1", flags, launch })
+  const node = yield* Process.serve({ directory: path("n1"), nodeName: "n1", flags })
   yield* Process.succeed("kv", "put", "canary", "canary", "--endpoint", node.address)
   yield* Process.stop(node, "SIGTERM")
 })

@@ -47,7 +47,6 @@ describe("a node of a cluster in phase 2 whose disk was rolled back", () => {
   it.live("is refused by its peers permanently, and can rejoin only with a new writer id", () =>
     Effect.gen(function* () {
       const cluster = yield* ProcessCluster.startWithKek()
-      yield* cluster.cutOver
       const bad = yield* cluster.follower
       const directory = cluster.directoryOf(bad)
       const [peer, other] = cluster.othersThan(bad) as [ProcessCluster.Name, ProcessCluster.Name]
@@ -104,7 +103,6 @@ describe("a node of a cluster in phase 2 whose disk was rolled back", () => {
     () =>
       Effect.gen(function* () {
         const cluster = yield* ProcessCluster.startWithKek()
-        yield* cluster.cutOver
         const bad = yield* cluster.follower
         yield* sealAt(cluster, bad, "before")
         yield* cluster.end(bad, "SIGTERM")

@@ -1,10 +1,12 @@
 /** SPEC §18, §24: messages, replies and queue items are sealed and audited like any other value. */
+
 import { assert, it } from "@effect/vitest"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as PersistedQueue from "effect/persistence/PersistedQueue"
 import * as DiskScan from "../../scripts/processes/DiskScan.ts"
+import { inPlaintext } from "../../scripts/processes/NodeProcess.ts"
 import { SealogPersistedQueue } from "../../src/cluster.ts"
 import * as Endpoint from "../../src/domain/Endpoint.ts"
 import * as SealogClient from "../../src/layers/client/SealogClient.ts"
@@ -18,7 +20,7 @@ const canariesOf = (when: string) => ["message", "reply", "item"].map((what) => 
 
 it.live("the data of an Effect cluster is encrypted, and the audit covers it", () =>
   Effect.gen(function* () {
-    const cluster = yield* ProcessCluster.startWithKek()
+    const cluster = yield* ProcessCluster.startWithKek(inPlaintext)
     const { directoryOf, names } = cluster
     const endpoints = names.map((name) => Endpoint.format(cluster.endpointOf(name)))
     const admin = yield* cluster.clientOf(...names)

@@ -10,6 +10,7 @@ import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as DiskScan from "../../scripts/processes/DiskScan.ts"
 import * as NodeProcess from "../../scripts/processes/NodeProcess.ts"
+import { inPlaintext } from "../../scripts/processes/NodeProcess.ts"
 import * as Endpoint from "../../src/domain/Endpoint.ts"
 import * as ProcessCluster from "../support/ProcessCluster.ts"
 import * as Process from "../support/ProcessSealog.ts"
@@ -54,7 +55,7 @@ describe("sealog encryption enable", () => {
     "leaves no plaintext on any member, even if the command is killed and run again several times",
     () =>
       Effect.gen(function* () {
-        const cluster = yield* ProcessCluster.startWithKek()
+        const cluster = yield* ProcessCluster.startWithKek(inPlaintext)
         const { directoryOf, names } = cluster
         const command = commandOf(cluster)
         const client = yield* cluster.clientOf(...names)
@@ -120,7 +121,7 @@ describe("sealog encryption enable", () => {
     (context) =>
       Effect.gen(function* () {
         if (!hasScript()) return context.skip("the terminal needs the `script` of util-linux")
-        const cluster = yield* ProcessCluster.startWithKek()
+        const cluster = yield* ProcessCluster.startWithKek(inPlaintext)
         const client = yield* cluster.clientOf(...cluster.names)
         const command = commandOf(cluster)
         const declined = yield* onTerminal("no", command)
@@ -230,7 +231,7 @@ describe("sealog encryption enable", () => {
 
   it.live("scrubs files again if they were scrubbed while values were still plaintext", () =>
     Effect.gen(function* () {
-      const cluster = yield* ProcessCluster.startWithKek()
+      const cluster = yield* ProcessCluster.startWithKek(inPlaintext)
       const client = yield* cluster.clientOf(...cluster.names)
       yield* client.put("k", canary)
       yield* cluster.cutOver

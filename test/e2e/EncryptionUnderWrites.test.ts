@@ -1,7 +1,9 @@
 /** SPEC §12, §18: the main job in one short test, for `npm test`. `EncryptionEnable.test.ts` adds faults. */
+
 import { assert, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as DiskScan from "../../scripts/processes/DiskScan.ts"
+import { inPlaintext } from "../../scripts/processes/NodeProcess.ts"
 import * as SessionWriters from "../../scripts/processes/SessionWriters.ts"
 import * as Endpoint from "../../src/domain/Endpoint.ts"
 import * as ProcessCluster from "../support/ProcessCluster.ts"
@@ -15,7 +17,7 @@ it.live(
   "`encryption enable` encrypts three processes under writes, applies each write once, and leaves no plaintext on their disks",
   () =>
     Effect.gen(function* () {
-      const cluster = yield* ProcessCluster.startWithKek()
+      const cluster = yield* ProcessCluster.startWithKek(inPlaintext)
       const { directoryOf, endpoints, names } = cluster
       const secretsOnDisks = Effect.forEach(names, (name) =>
         Effect.map(

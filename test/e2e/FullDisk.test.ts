@@ -20,7 +20,7 @@ import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import { answered } from "../../scripts/processes/Asking.ts"
-import { serveArguments } from "../../scripts/processes/NodeProcess.ts"
+import { inPlaintext, serveArguments } from "../../scripts/processes/NodeProcess.ts"
 import * as PlainClient from "../../scripts/processes/PlainClient.ts"
 import * as Limits from "../../src/domain/Limits.ts"
 import * as NodeConfigLive from "../../src/layers/node/NodeConfigLive.ts"
@@ -152,7 +152,7 @@ describe("sealog serve on a disk that fills up", () => {
       const disk = yield* onDisk(512)
       if (typeof disk === "string") return context.skip(`no tmpfs here, reason: ${disk}`)
       const { options, path } = disk
-      const node = yield* serve(options)
+      const node = yield* serve({ ...options, launch: inPlaintext })
       const client = yield* PlainClient.connect(node.endpoint)
       const writers = new Writers({ valueBytes: 5000 })
 

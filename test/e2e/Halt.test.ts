@@ -26,7 +26,7 @@ const { serve, stop } = Process
 const { environments, replace } = StoppedDirectory
 
 /**
- * The directory of a node that was cut over, stopped, restarted and given two writes. The log is complete,
+ * The directory of an encrypted node that was stopped, restarted and given two writes. The log is complete,
  * but the state dates from before the restart, as after a crash. The node replays all later entries.
  */
 class Crashed extends Context.Service<
@@ -39,9 +39,6 @@ class Crashed extends Context.Service<
       const options = yield* Process.fresh
       const { state } = environments(options.directory)
       const first = yield* serve(options)
-      const before = yield* PlainClient.connect(first.endpoint)
-      yield* before.enableStorageEnvelope
-      yield* before.enableRaftEnvelope
       // The change of the node's key ends with an entry, which must not come after the two puts.
       yield* Quiet.wait([first])
       yield* stop(first, "SIGTERM")

@@ -75,7 +75,7 @@ describe("a sealog command that the test harness runs in-process", () => {
 
   it.live("returns exit code 70 and the same error as a separate process if the node halts", () =>
     Effect.gen(function* () {
-      const options = yield* Process.fresh
+      const options = yield* Process.freshInPlaintext
       const node = yield* Process.serve(options)
       const client = yield* RpcClientSocket.connect(node.endpoint)
       const keyPath = join(options.directory, "NODE-KEY")

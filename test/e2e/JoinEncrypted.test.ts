@@ -26,8 +26,6 @@ describe("joining a cluster whose log is sealed", () => {
         const sealog = (...given: ReadonlyArray<string>) => Process.sealog(...given, ...at)
         const done = (...given: ReadonlyArray<string>) =>
           Effect.map(sealog(...given), ({ code, stderr }) => assert.strictEqual(code, 0, stderr))
-        yield* done("encryption", "enable-storage-envelope")
-        yield* done("encryption", "enable-raft-envelope")
         yield* ProcessCluster.put(members, "k", "sealed")
 
         const add = ["member", "add", `n4=${newcomer.peer}`, "--learner"]

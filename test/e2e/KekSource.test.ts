@@ -1,8 +1,10 @@
 /** SPEC §14: `sealog encryption enable` checks every member's KEK before it writes anything. */
+
 import { copyFileSync, existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
+import { inPlaintext } from "../../scripts/processes/NodeProcess.ts"
 import * as ProcessCluster from "../support/ProcessCluster.ts"
 import * as Process from "../support/ProcessSealog.ts"
 
@@ -48,11 +50,11 @@ describe("sealog encryption enable", () => {
         const [oldKek, newKek] = [(yield* Process.fresh).kekFile, (yield* Process.fresh).kekFile]
         const files = all.map(({ nodeName }) => join(folder, nodeName))
         const serve = (at: number) =>
-          ProcessCluster.serveAt(all[at]!, [
-            ...ProcessCluster.bootstrapFlags(all),
-            "--kek-file",
-            files[at]!
-          ])
+          ProcessCluster.serveAt(
+            all[at]!,
+            [...ProcessCluster.bootstrapFlags(all), "--kek-file", files[at]!],
+            inPlaintext
+          )
         for (const file of files) copyFileSync(oldKek, file)
         const nodes = yield* Effect.forEach([0, 1, 2], serve, { concurrency: "unbounded" })
         const restart = (at: number) =>
@@ -96,10 +98,11 @@ describe("sealog encryption enable", () => {
           `#!/bin/sh\nprintf x >>"$1"\n[ ! -e "$1.rejects" ] || exit 77\nbase64 <"${kekFile}"\n`,
           { mode: 0o700 }
         )
-        yield* ProcessCluster.founded(all, ({ nodeName }) => [
-          "--kek-command",
-          `${at("token")} ${at(nodeName)}`
-        ])
+        yield* ProcessCluster.founded(
+          all,
+          ({ nodeName }) => ["--kek-command", `${at("token")} ${at(nodeName)}`],
+          inPlaintext
+        )
         yield* ProcessCluster.put(all, "k", "v")
         yield* Process.succeed("leader", "transfer", "n1", ...ProcessCluster.socketOf(all[0]!))
         for (const name of ["n1", "n2", "n3", "n1.rejects", "n2.rejects"])
@@ -120,15 +123,12 @@ it.live(
   () =>
     Effect.gen(function* () {
       const { all, kekFile } = yield* ProcessCluster.setUp(2)
-      const environment = { SEALOG_BEGIN_IN_PLAINTEXT: "false" }
       for (const place of all) {
         const inside = join(place.directory, "kek")
         mkdirSync(place.directory, { mode: 0o700 })
         copyFileSync(kekFile, inside)
         const flags = [...ProcessCluster.bootstrapFlags(all), "--kek-file", inside]
-        const { code, stderr } = yield* (yield* ProcessCluster.startAt(place, flags, {
-          environment
-        })).end
+        const { code, stderr } = yield* (yield* ProcessCluster.startAt(place, flags)).end
         assert.notStrictEqual(code, 0)
         assert.match(stderr, /data directory holds the KEK/)
       }

@@ -17,7 +17,7 @@ const canaryValue = "canary value nobody may read"
  * KEK.
  */
 const life = Effect.fnUntraced(function* (...flags: ReadonlyArray<string>) {
-  const options = yield* Process.fresh
+  const options = yield* Process.freshInPlaintext
   const node = yield* serve({ ...options, flags })
   const client = yield* PlainClient.connect(node.endpoint)
   const everyday = Effect.gen(function* () {

@@ -11,12 +11,10 @@ import { assertRefused, json, sealog, stop, succeed } from "../support/ProcessSe
 
 const { get, put, serveAt, socketOf } = ProcessCluster
 
-const encrypted = { environment: { SEALOG_BEGIN_IN_PLAINTEXT: "false" } }
-
 const loseKek = Effect.gen(function* () {
   const setting = yield* ProcessCluster.setUp(3)
   const { all, kek, kekFile } = setting
-  const { nodes } = yield* ProcessCluster.founded(all, () => kek, encrypted)
+  const { nodes } = yield* ProcessCluster.founded(all, () => kek)
   yield* put(all, "password", "secret")
   Fs.rmSync(kekFile)
   return { ...setting, nodes, at: socketOf(all[0]!) }
@@ -60,7 +58,7 @@ it.live(
       const place = { ...all[1]!, directory: fileOf("new") }
       const atNew = socketOf(place)
       yield* succeed("kek", "generate", "--out", kekFile)
-      yield* serveAt(place, kek, encrypted)
+      yield* serveAt(place, kek)
       expect(json(yield* sealog("kv", "import", file, "--json", ...atNew))).toMatchObject({
         count: 3
       })

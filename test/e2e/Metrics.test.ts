@@ -28,7 +28,7 @@ describe("sealog serve --metrics-listen", () => {
   it.live("serves the same metric series in every encryption phase, and answers /healthz", () =>
     Effect.gen(function* () {
       const flags = ["--metrics-listen", "127.0.0.1:0"]
-      const node = yield* serve({ ...(yield* Process.fresh), flags })
+      const node = yield* serve({ ...(yield* Process.freshInPlaintext), flags })
       const ready = JSON.parse(node.readyLine)
       assert.deepStrictEqual(Object.keys(ready), ["ready", "listen", "metrics"])
       assert.match(ready.metrics, /^127\.0\.0\.1:[1-9]\d*$/)

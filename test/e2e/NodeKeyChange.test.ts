@@ -1,8 +1,10 @@
 /** SPEC §9: the members keep recognising each other while they replace their node keys. */
+
 import { assert, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import { answered } from "../../scripts/processes/Asking.ts"
+import { inPlaintext } from "../../scripts/processes/NodeProcess.ts"
 import * as Endpoint from "../../src/domain/Endpoint.ts"
 import type { NodeName } from "../../src/domain/Ids.ts"
 import * as ProcessCluster from "../support/ProcessCluster.ts"
@@ -12,7 +14,7 @@ it.live(
   "every cutover dry run passes while enabling encryption replaces the members' TLS node keys",
   () =>
     Effect.gen(function* () {
-      const cluster = yield* ProcessCluster.startWithKek()
+      const cluster = yield* ProcessCluster.startWithKek(inPlaintext)
       const client = yield* cluster.clientOf(...cluster.names)
       const check = Effect.map(client.cutoverDryRun, ({ nodes }) =>
         assert.deepStrictEqual(
@@ -33,7 +35,7 @@ it.live(
   "the members stay connected, and serve every request, while enabling encryption replaces their TLS node keys",
   () =>
     Effect.gen(function* () {
-      const cluster = yield* ProcessCluster.startWithKek()
+      const cluster = yield* ProcessCluster.startWithKek(inPlaintext)
       const clients = yield* Effect.forEach(cluster.names, (name) => cluster.clientOf(name))
       const isWhole = (members: ReadonlyArray<{ readonly isConnected: boolean }>) =>
         members.every(({ isConnected }) => isConnected)
@@ -61,7 +63,7 @@ it.live(
   "a member that was down while the node keys changed and a new member joined accepts that member as its leader",
   () =>
     Effect.gen(function* () {
-      const cluster = yield* ProcessCluster.startWithKek()
+      const cluster = yield* ProcessCluster.startWithKek(inPlaintext)
       const away = yield* cluster.follower
       const others = cluster.othersThan(away)
       const client = yield* cluster.clientOf(...others)
@@ -91,7 +93,6 @@ it.live(
       const cluster = yield* ProcessCluster.startWithKek()
       const { names } = cluster
       const client = yield* cluster.clientOf(...names)
-      yield* client.enableStorageEnvelope
       for (const name of ["a", "b"]) {
         const { kekFile } = yield* Process.fresh
         const endpoint = ["--endpoint", cluster.placeOf("n1").listen]

@@ -7,7 +7,7 @@
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import type { Running } from "../../scripts/processes/NodeProcess.ts"
-import { atLevel } from "../../scripts/processes/NodeProcess.ts"
+import { atLevel, inPlaintext } from "../../scripts/processes/NodeProcess.ts"
 import { DataKey } from "../../src/domain/encryption/DataKey.ts"
 import * as WrappedDek from "../../src/domain/encryption/WrappedDek.ts"
 import * as Level from "../../src/domain/level/Level.ts"
@@ -65,7 +65,10 @@ describe("one bad replica of three", () => {
       Effect.gen(function* () {
         // At higher levels the node's own key may already be sealed, and a wrong KEK is then refused at
         // start-up.
-        const cluster = yield* ProcessCluster.startWithKek(atLevel(Level.sealedNodeKeys - 1))
+        const cluster = yield* ProcessCluster.startWithKek({
+          ...atLevel(Level.sealedNodeKeys - 1),
+          ...inPlaintext
+        })
         const client = yield* cluster.clientOf(...cluster.names)
         yield* client.put("plain", "of phase 0")
         const bad = yield* cluster.follower
@@ -97,7 +100,6 @@ describe("one bad replica of three", () => {
     () =>
       Effect.gen(function* () {
         const cluster = yield* ProcessCluster.startWithKek()
-        yield* cluster.cutOver
         const client = yield* cluster.clientOf(...cluster.names)
         yield* client.put("k", "sealed")
         const bad = yield* cluster.follower
@@ -136,7 +138,6 @@ describe("one bad replica of three", () => {
       Effect.gen(function* () {
         // At higher levels members get new keys in the background, so the last entry might be a key change.
         const cluster = yield* ProcessCluster.startWithKek(atLevel(Level.sealedNodeKeys - 1))
-        yield* cluster.cutOver
         const client = yield* cluster.clientOf(...cluster.names)
         const bad = yield* cluster.follower
         const directory = cluster.directoryOf(bad)

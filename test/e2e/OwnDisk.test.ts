@@ -34,9 +34,7 @@ const during = <A, E>(
 /** Scrubs the node. Each file must be rewritten on its own disk, because a rename cannot cross disks. */
 const scrubbed = (client: PlainClient.Client) =>
   Effect.gen(function* () {
-    yield* client.enableStorageEnvelope
-    yield* client.enableRaftEnvelope
-    const { wasClean } = yield* client.scrubMember(1 as MemberId, false)
+    const { wasClean } = yield* client.scrubMember(1 as MemberId, true)
     assert.isFalse(wasClean)
   })
 

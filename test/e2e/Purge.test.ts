@@ -28,7 +28,6 @@ const start = Effect.gen(function* () {
   const run = (...line: Array<string>) => Process.sealog(...line, "--endpoint", endpoints.join())
   const succeed = (...line: Array<string>) =>
     Effect.tap(run(...line), ({ code, stderr }) => Effect.sync(() => expect(code, stderr).toBe(0)))
-  yield* succeed("encryption", "enable", "--yes")
   yield* Effect.all(
     [
       ProcessCluster.serveAt(learner, [...flags, ...ProcessCluster.joinFlags(learner, first)]),

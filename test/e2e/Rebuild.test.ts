@@ -17,7 +17,7 @@ const statesOf = ({ directory }: Place) => readdirSync(join(directory, "state"))
 const stateOf = (place: Place) => join(place.directory, "state", statesOf(place)[0]!)
 const fileOf = (place: Place) => join(stateOf(place), "data.mdb")
 
-const launch = { environment: { SEALOG_BEGIN_IN_PLAINTEXT: "false", KEK: "5a17".repeat(16) } }
+const launch = { environment: { KEK: "5a17".repeat(16) } }
 const kek = ["--kek-env", "KEK"]
 
 const runToEnd = (place: Place, ...flags: ReadonlyArray<string>) =>

@@ -39,8 +39,6 @@ it.live(
         ProcessCluster.Place
       ]
       const at = (place: ProcessCluster.Place) => ["--endpoint", join(place.directory, "SOCKET")]
-      yield* succeed("encryption", "enable-storage-envelope", ...at(one))
-      yield* succeed("encryption", "enable-raft-envelope", ...at(one))
       for (let key = 0; key < 5; key++)
         yield* succeed("kv", "put", `k${key}`, `v${key}`, ...at(one))
       // It has them all, and has not heard of each that it counts.

@@ -17,7 +17,6 @@ it.live(
       const node = yield* serve(directory, kekFile)
       const at = ["--endpoint", node.address]
       const client = yield* PlainClient.connect(node.endpoint)
-      yield* client.enableStorageEnvelope
       yield* client.put("k", "kept")
       const sealog = (...given: ReadonlyArray<string>) =>
         Effect.map(Process.sealog(...given), (ended) => {

@@ -15,9 +15,6 @@ const { json, sealog, serve, stop } = Process
 const renouncedNode = Effect.gen(function* () {
   const options = { ...(yield* Process.fresh), flags: ["--metrics-listen", "127.0.0.1:0"] }
   const first = yield* serve(options)
-  const before = yield* PlainClient.connect(first.endpoint)
-  yield* before.enableStorageEnvelope
-  yield* before.enableRaftEnvelope
   const status = yield* sealog("status", "--endpoint", first.address)
   assert.notMatch(status.stdout, /candidacy/)
   yield* stop(first, "SIGTERM")

@@ -17,7 +17,7 @@ describe("sealog serve after a crash", () => {
     "reports ready only once replaying its log has restored the encryption phase and every acknowledged value",
     () =>
       Effect.gen(function* () {
-        const options = yield* Process.fresh
+        const options = yield* Process.freshInPlaintext
         const first = yield* serve(options)
         const before = yield* PlainClient.connect(first.endpoint)
         yield* before.enableStorageEnvelope

@@ -3,13 +3,20 @@ import { readFileSync } from "node:fs"
 import { join } from "node:path"
 import { expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
-import { fresh, json, sealog, serve, stop, temporaryDirectory } from "../support/ProcessSealog.ts"
+import {
+  freshInPlaintext,
+  json,
+  sealog,
+  serve,
+  stop,
+  temporaryDirectory
+} from "../support/ProcessSealog.ts"
 
 it.live(
   "`sealog report` collects a node's status, events, metrics and file list without secrets, and also works for a stopped node",
   () =>
     Effect.gen(function* () {
-      const options = yield* fresh
+      const options = yield* freshInPlaintext
       const node = yield* serve(options)
       const at = ["--endpoint", node.address]
       yield* sealog("kv", "put", "canary-key", "canary-value", ...at)

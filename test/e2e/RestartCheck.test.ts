@@ -1,9 +1,11 @@
 /** SPEC §17: real nodes lose their files or their KEK, and an operator follows the advice. */
+
 import * as Fs from "node:fs"
 import { join } from "node:path"
 import { expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import { restartAlarmsIn, until } from "../../scripts/processes/Cluster.ts"
+import { inPlaintext } from "../../scripts/processes/NodeProcess.ts"
 import * as Quiet from "../../scripts/processes/Quiet.ts"
 import * as Mount from "../support/Mount.ts"
 import * as ProcessCluster from "../support/ProcessCluster.ts"
@@ -11,8 +13,6 @@ import { json, sealog, stop, succeed } from "../support/ProcessSealog.ts"
 
 const { get, put, serveAt, socketOf } = ProcessCluster
 type Node = ProcessCluster.ClusterNode
-
-const sealed = { environment: { SEALOG_BEGIN_IN_PLAINTEXT: "false" } }
 
 const untilCheckPasses = ({ listen }: ProcessCluster.Place) =>
   until(
@@ -29,8 +29,8 @@ const start = Effect.fnUntraced(function* (count: number) {
   const flags = [...kek, "--metrics-listen", "127.0.0.1:0"]
   const nodes: ReadonlyArray<Node> =
     count === 1
-      ? [yield* serveAt(all[0]!, flags, sealed)]
-      : (yield* ProcessCluster.founded(all, () => flags, sealed)).nodes
+      ? [yield* serveAt(all[0]!, flags)]
+      : (yield* ProcessCluster.founded(all, () => flags)).nodes
   yield* put(all, "before", "1")
   yield* Quiet.wait(nodes)
   yield* untilCheckPasses(all[0]!)
@@ -208,8 +208,10 @@ it.live(
       const { all, kek } = yield* ProcessCluster.setUp(3)
       const ownKek = `${kek[1]}.n3`
       Fs.copyFileSync(kek[1]!, ownKek)
-      const { nodes } = yield* ProcessCluster.founded(all, ({ nodeName }) =>
-        nodeName === "n3" ? ["--kek-file", ownKek] : kek
+      const { nodes } = yield* ProcessCluster.founded(
+        all,
+        ({ nodeName }) => (nodeName === "n3" ? ["--kek-file", ownKek] : kek),
+        inPlaintext
       )
       const first = socketOf(all[0]!)
       yield* put(all, "before", "1")

@@ -20,7 +20,6 @@ it.live(
         "--kek-file",
         own.kekFile
       ])
-      yield* Process.succeed("encryption", "enable-storage-envelope", "--endpoint", place!.listen)
       yield* Process.stop(node, "SIGTERM")
       expect(yield* volume.remount("ro")).toBeUndefined()
       const drill = ["encryption", "recovery", "verify", "--data-dir", volume.path, "--kek-file"]

@@ -13,7 +13,6 @@ it.live(
     Effect.gen(function* () {
       const cluster = yield* ProcessCluster.startWithKek()
       const client = yield* cluster.clientOf(...cluster.names)
-      yield* cluster.cutOver
       yield* client.put("k", "under the old key")
       const { replacedKeyId: old } = yield* client.rotateDek({ purpose: "storage" })
       const address = cluster.endpointOf(cluster.names[0]!)
@@ -81,7 +80,6 @@ it.live(
       const [place] = all as [ProcessCluster.Place]
       yield* ProcessCluster.serveAt(place, kek)
       const operator = ProcessCluster.socketOf(place)
-      yield* Process.succeed("encryption", "enable-storage-envelope", ...operator)
       const { keys } = Process.json(
         yield* Process.sealog("encryption", "status", "--json", ...operator)
       ) as { readonly keys: ReadonlyArray<{ readonly id: number; readonly purpose: string }> }

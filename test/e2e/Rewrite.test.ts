@@ -1,6 +1,8 @@
 /** SPEC §18: all that is stored comes under the active key while a cluster serves, and loses its leader. */
+
 import { assert, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
+import { inPlaintext } from "../../scripts/processes/NodeProcess.ts"
 import * as ProcessCluster from "../support/ProcessCluster.ts"
 import * as Process from "../support/ProcessSealog.ts"
 
@@ -11,7 +13,7 @@ it.live(
   "`encryption rewrite` continues re-encrypting values after the leader is killed, and reports when it has finished",
   () =>
     Effect.gen(function* () {
-      const cluster = yield* ProcessCluster.startWithKek()
+      const cluster = yield* ProcessCluster.startWithKek(inPlaintext)
       const client = yield* cluster.clientOf(...cluster.names)
       const numbers = Array.from({ length: valueCount }, (_, at) => at)
       const each = { concurrency: 64, discard: true } as const

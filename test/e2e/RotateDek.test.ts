@@ -35,7 +35,7 @@ describe("sealog encryption rotate-dek", () => {
     "is refused in phase 0, rotates a DEK in phases 1 and 2, and does nothing if --replaces names an already rotated DEK",
     () =>
       Effect.gen(function* () {
-        const options = yield* Process.fresh
+        const options = yield* Process.freshInPlaintext
         const node = yield* Process.serve(options)
         const client = yield* PlainClient.connect(node.endpoint)
         for (const purpose of purposes) {

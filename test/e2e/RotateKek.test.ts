@@ -11,7 +11,6 @@ it.live("the KEK is replaced while the cluster serves, even if a node restarts i
   Effect.gen(function* () {
     const cluster = yield* ProcessCluster.startWithKek()
     const client = yield* cluster.clientOf(...cluster.names)
-    yield* cluster.cutOver
     yield* client.put("k", "from before")
     const { kekFile } = cluster
     const oldFile = `${kekFile}.old`

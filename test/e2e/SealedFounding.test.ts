@@ -16,7 +16,6 @@ import {
   stop
 } from "../support/ProcessSealog.ts"
 
-const sealed = { environment: { SEALOG_BEGIN_IN_PLAINTEXT: "false" } }
 const value = "Quecksilber-7f3a9c"
 
 /** Searches with `grep`, which shares no code with the product. */
@@ -37,7 +36,7 @@ describe("a cluster that is founded with a KEK", () => {
         const [place] = (yield* ProcessCluster.places(1)) as [ProcessCluster.Place]
         const { kekFile } = yield* fresh
         const flags = ["--kek-file", kekFile]
-        const node = yield* ProcessCluster.serveAt(place, flags, sealed)
+        const node = yield* ProcessCluster.serveAt(place, flags)
         yield* node.said(/its data cannot be read without the KEK/)
         const at = ["--endpoint", place.listen]
         assert.match(
@@ -60,16 +59,12 @@ describe("a cluster that is founded with a KEK", () => {
         yield* stop(node, "SIGTERM")
         assert.strictEqual(filesWith(value, place.directory), "")
 
-        const again = yield* ProcessCluster.serveAt(place, flags, sealed)
+        const again = yield* ProcessCluster.serveAt(place, flags)
         assert.strictEqual(yield* done("kv", "get", "k", ...at), `${value}\n`)
         yield* stop(again, "SIGKILL")
         // As a control, check that the search does find a plaintext value.
         const plain = { ...place, directory: `${place.directory}-plain` }
-        const other = yield* ProcessCluster.serveAt(
-          plain,
-          [...flags, "--begin-in-plaintext"],
-          sealed
-        )
+        const other = yield* ProcessCluster.serveAt(plain, [...flags, "--begin-in-plaintext"])
         yield* done("kv", "put", "k", value, ...at)
         yield* stop(other, "SIGTERM")
         assert.notStrictEqual(filesWith(value, plain.directory), "")
@@ -86,7 +81,7 @@ describe("a cluster that is founded with a KEK", () => {
         const { kekFile } = yield* fresh
         const kek = ["--kek-file", kekFile]
         const flags = [...kek, ...ProcessCluster.bootstrapFlags(founders)]
-        yield* Effect.forEach(founders, (place) => ProcessCluster.serveAt(place, flags, sealed), {
+        yield* Effect.forEach(founders, (place) => ProcessCluster.serveAt(place, flags), {
           concurrency: "unbounded"
         })
         const at = ["--endpoint", founders[0]!.listen]
@@ -100,11 +95,10 @@ describe("a cluster that is founded with a KEK", () => {
           true
         )
 
-        const joining = yield* ProcessCluster.startAt(
-          newcomer,
-          [...kek, ...ProcessCluster.joinFlags(newcomer, founders[0]!)],
-          sealed
-        )
+        const joining = yield* ProcessCluster.startAt(newcomer, [
+          ...kek,
+          ...ProcessCluster.joinFlags(newcomer, founders[0]!)
+        ])
         yield* ProcessCluster.addMember(founders[0]!, newcomer)
         yield* joining.firstLine
         assert.strictEqual(yield* ProcessCluster.get(newcomer, "k"), value)
@@ -119,9 +113,9 @@ describe("a cluster that is founded with a KEK", () => {
       const { kekFile: otherKekFile } = yield* fresh
       const bootstrap = ProcessCluster.bootstrapFlags(all)
       const withKek = (file: string) => ["--kek-file", file, ...bootstrap]
-      const first = yield* ProcessCluster.startAt(all[0]!, withKek(kekFile), sealed)
-      const second = yield* ProcessCluster.startAt(all[1]!, bootstrap, sealed)
-      const third = yield* ProcessCluster.startAt(all[2]!, withKek(otherKekFile), sealed)
+      const first = yield* ProcessCluster.startAt(all[0]!, withKek(kekFile))
+      const second = yield* ProcessCluster.startAt(all[1]!, bootstrap)
+      const third = yield* ProcessCluster.startAt(all[2]!, withKek(otherKekFile))
       const conflict = /must have the same KEK \(no KEK: n2; KEK differs from n1's: n3\)/
       yield* Effect.all([first.said(conflict), third.said(conflict)])
       assertRefused(
@@ -135,7 +129,7 @@ describe("a cluster that is founded with a KEK", () => {
       }
       yield* Effect.forEach(
         all.slice(1),
-        (place) => ProcessCluster.serveAt(place, withKek(kekFile), sealed),
+        (place) => ProcessCluster.serveAt(place, withKek(kekFile)),
         { concurrency: "unbounded" }
       )
       yield* first.firstLine

@@ -15,7 +15,6 @@ type Place = ProcessCluster.Place
 
 const nodeFlags = ["--metrics-listen", "127.0.0.1:0", "--log-level", "all"]
 const compacting = ["--compaction-entries", "12", "--compaction-tail-entries", "4"]
-const sealed = { environment: { SEALOG_BEGIN_IN_PLAINTEXT: "false" } }
 
 /** Records every secret that a test has sent, and the keys that must be readable. */
 class Ledger {
@@ -146,11 +145,10 @@ const expectNothingLeft = Effect.fnUntraced(function* (
   }
 })
 
-const found = (places: ReadonlyArray<Place>, flags: ReadonlyArray<string>, launch = {}) =>
+const found = (places: ReadonlyArray<Place>, flags: ReadonlyArray<string>) =>
   Effect.forEach(
     places,
-    (place) =>
-      ProcessCluster.serveAt(place, [...flags, ...ProcessCluster.bootstrapFlags(places)], launch),
+    (place) => ProcessCluster.serveAt(place, [...flags, ...ProcessCluster.bootstrapFlags(places)]),
     { concurrency: "unbounded" }
   )
 
@@ -194,7 +192,7 @@ describe("a cluster that began with a KEK", () => {
       const [founders, members] = [all.slice(0, 3), all.slice(0, 4)]
       const flags = [...kek, ...nodeFlags, ...compacting]
       const at = socketOf(first)
-      const nodes = yield* found(founders, flags, sealed)
+      const nodes = yield* found(founders, flags)
       const ledger = new Ledger()
       yield* useFeatures(ledger, first)
       yield* useGrant(ledger, first)
@@ -206,14 +204,14 @@ describe("a cluster that began with a KEK", () => {
       yield* writeKeys(ledger, at)
       yield* stop(nodes[0]!, "SIGKILL")
       expect(findingsIn(ledger, founders), "after a rewrite and a kill").toEqual([])
-      const restarted = yield* ProcessCluster.serveAt(first, flags, sealed)
+      const restarted = yield* ProcessCluster.serveAt(first, flags)
       yield* expectReadable(ledger, first)
 
       const invitation = json(yield* sealog("member", "invite", "--json", ...at)) as {
         join: string
       }
       const joinFlags = ["--join", invitation.join, "--peer-listen", newcomer.peer]
-      const joined = yield* ProcessCluster.serveAt(newcomer, [...flags, ...joinFlags], sealed)
+      const joined = yield* ProcessCluster.serveAt(newcomer, [...flags, ...joinFlags])
       yield* joined.said(/event=SnapshotInstalled/)
       yield* expectReadable(ledger, newcomer)
       yield* audit(first, 0)
@@ -225,7 +223,7 @@ describe("a cluster that began with a KEK", () => {
       const into = ["--data-dir", restored.directory, "--name", restored.nodeName]
       yield* succeed("snapshot", "restore", backup, ...into, "--keep-access", ...kek)
       expect(findingsIn(ledger, [restored]), "after a restore").toEqual([])
-      const copy = yield* ProcessCluster.serveAt(restored, flags, sealed)
+      const copy = yield* ProcessCluster.serveAt(restored, flags)
       yield* expectReadable(ledger, restored)
       yield* audit(restored, 0)
 

@@ -1,7 +1,9 @@
 /** How `sealog serve` starts, what it refuses, and how it stops. */
+
 import { join } from "node:path"
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
+import { serveArguments } from "../../scripts/processes/NodeProcess.ts"
 import * as PlainClient from "../../scripts/processes/PlainClient.ts"
 import * as Process from "../support/ProcessSealog.ts"
 
@@ -37,7 +39,7 @@ describe("sealog serve", () => {
 
   it.live("survives SIGKILL in phase 2 and reads everything back", () =>
     Effect.gen(function* () {
-      const options = yield* Process.fresh
+      const options = yield* Process.freshInPlaintext
       const node = yield* serve(options)
       const client = yield* PlainClient.connect(node.endpoint)
       yield* client.put("before", "plain")
@@ -97,7 +99,7 @@ describe("sealog serve", () => {
       assertRefused(badName, /--name/)
       assertRefused(badListen, /--listen/)
       assert.strictEqual((yield* stop(node, "SIGTERM")).code, 0)
-      const another = yield* start(directory, "127.0.0.1:0", "b")
+      const another = yield* sealogProcess(...serveArguments({ ...options, nodeName: "b" }))
       assertRefused(another, /belongs to node a/)
     })
   )

@@ -3,10 +3,12 @@
  * leaders change, and the cluster goes from plaintext to sealed. The clients see pauses but no errors, and
  * each write is applied once.
  */
+
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import * as Result from "effect/Result"
+import { inPlaintext } from "../../scripts/processes/NodeProcess.ts"
 import * as SessionWriters from "../../scripts/processes/SessionWriters.ts"
 import * as RpcIdempotent from "../../src/layers/client/Idempotent.ts"
 import * as RpcClientSocket from "../../src/layers/client/RpcClientSocket.ts"
@@ -38,7 +40,10 @@ describe("clients with a session", () => {
   it.live("write exactly once through leader failures and a cutover", () =>
     Effect.gen(function* () {
       const { kekFile } = yield* Process.fresh
-      const { endpoints, names, ...cluster } = yield* ProcessCluster.start({ kekFile })
+      const { endpoints, names, ...cluster } = yield* ProcessCluster.start({
+        kekFile,
+        launch: inPlaintext
+      })
       yield* cluster.leader
       // Half of the writers know only one node, which stays up. It may lead, except when a fault hits the
       // leader.

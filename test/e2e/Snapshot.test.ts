@@ -2,12 +2,14 @@
  * SPEC §16: a running cluster is saved from any member, and a new one is made of the file by whoever has
  * the KEK.
  */
+
 import { existsSync, readFileSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
 import { describe, expect, it } from "@effect/vitest"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import { answered } from "../../scripts/processes/Asking.ts"
+import { inPlaintext } from "../../scripts/processes/NodeProcess.ts"
 import { SnapshotSaver } from "../../src/services/engine/SnapshotSaver.ts"
 import { KvStore } from "../../src/services/requests/KvStore.ts"
 import * as ProcessCluster from "../support/ProcessCluster.ts"
@@ -33,7 +35,7 @@ describe("a snapshot of an encrypted cluster", () => {
         const all = yield* ProcessCluster.places(3)
         const { kekFile } = yield* fresh
         const kek = ["--kek-file", kekFile]
-        const { nodes } = yield* ProcessCluster.founded(all, () => kek)
+        const { nodes } = yield* ProcessCluster.founded(all, () => kek, inPlaintext)
         const [one, two] = all as [ProcessCluster.Place, ProcessCluster.Place]
         yield* succeed("kv", "put", "canary-before", "of phase 0", ...socketOf(one))
         yield* succeed("encryption", "enable-storage-envelope", ...socketOf(one))

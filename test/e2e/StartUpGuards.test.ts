@@ -42,7 +42,7 @@ class Stopped extends Context.Service<
   static readonly layer = Layer.effect(
     Stopped,
     Effect.gen(function* () {
-      const options = yield* Process.fresh
+      const options = yield* Process.freshInPlaintext
       const { directory } = options
       const phases = { 0: `${directory}-0`, 1: `${directory}-1`, 2: `${directory}-2` }
       for (const phase of [0, 1, 2] as const) {

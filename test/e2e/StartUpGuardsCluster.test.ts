@@ -40,10 +40,9 @@ describe("a node of a cluster in phase 2", () => {
     () =>
       Effect.gen(function* () {
         const cluster = yield* ProcessCluster.startWithKek()
-        const cutoverIndex = yield* cluster.cutOver
         const client = yield* cluster.clientOf(...cluster.names)
         yield* client.put("k", "v")
-        const { keys } = yield* client.encryptionStatus
+        const { cutoverIndex, keys } = yield* client.encryptionStatus
         assert.lengthOf(keys, 2)
         const ids = keys.map(({ id }) => id).toSorted((a, b) => a - b)
         yield* refusedAlone(cluster, {

@@ -85,7 +85,6 @@ describe("sealog serve, when it loads its KEK (SPEC §4),", () => {
       const { listen } = JSON.parse(yield* node.firstLine) as { readonly listen: string }
       const [host, port] = listen.split(":")
       const client = yield* PlainClient.connect({ host: host!, port: Number(port) })
-      yield* client.enableStorageEnvelope
       yield* client.put("k", "v")
       yield* stop(node, "SIGTERM")
       const again = yield* serve({ directory, kekFile, nodeName })

@@ -40,11 +40,7 @@ const stoppedNode = Effect.gen(function* () {
   const options = yield* Process.fresh
   const node = yield* Process.serve(options)
   const client = yield* PlainClient.connect(node.endpoint)
-  yield* client.put(before[0]!, before[0]!)
-  yield* client.enableStorageEnvelope
-  yield* client.put(before[1]!, before[1]!)
-  yield* client.enableRaftEnvelope
-  yield* client.put(before[2]!, before[2]!)
+  for (const key of before) yield* client.put(key, key)
   assert.strictEqual((yield* Process.stop(node, "SIGTERM")).code, 0)
   return options
 })

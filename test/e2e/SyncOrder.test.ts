@@ -7,7 +7,7 @@ import { readFileSync, realpathSync } from "node:fs"
 import { join } from "node:path"
 import { assert, describe } from "@effect/vitest"
 import * as Effect from "effect/Effect"
-import { atLevel } from "../../scripts/processes/NodeProcess.ts"
+import { atLevel, inPlaintext } from "../../scripts/processes/NodeProcess.ts"
 import * as PlainClient from "../../scripts/processes/PlainClient.ts"
 import * as Level from "../../src/domain/level/Level.ts"
 import * as PlantedLogOptions from "../support/PlantedLogOptions.ts"
@@ -36,13 +36,14 @@ const traced = Effect.fnUntraced(function* <E>(
   body: (node: Effect.Success<ReturnType<typeof Process.serve>>) => Effect.Effect<void, E>,
   environment: Readonly<Record<string, string>> = {}
 ) {
+  // The check finds an entry in the trace by its plaintext.
   const { directory, ...options } = yield* Process.fresh
   const output = join(directory, "../trace")
   const launch = StraceProcess.launch({ output, calls })
   const node = yield* Process.serve({
     ...options,
     directory,
-    launch: { ...launch, environment: { ...launch.environment, ...environment } }
+    launch: { ...launch, ...inPlaintext, environment: { ...launch.environment, ...environment } }
   })
   yield* body(node)
   const ended = yield* Process.stop(node, "SIGTERM")

@@ -14,13 +14,12 @@ import * as ProcessCluster from "../support/ProcessCluster.ts"
 import * as Process from "../support/ProcessSealog.ts"
 
 const { sealog, succeed } = Process
-const sealed = { environment: { SEALOG_BEGIN_IN_PLAINTEXT: "false" } }
 const keyCount = 3_000
 
 /** Starts an encrypted cluster. */
 const setUp = Effect.fnUntraced(function* (size: number, flags: ReadonlyArray<string> = []) {
   const { all, fileOf, kek } = yield* ProcessCluster.setUp(size)
-  const { nodes } = yield* ProcessCluster.founded(all, () => [...kek, ...flags], sealed)
+  const { nodes } = yield* ProcessCluster.founded(all, () => [...kek, ...flags])
   const at = ["--endpoint", all.map(({ listen }) => listen).join(",")]
   const backup = fileOf("monday.snapshot")
   /** Backs up `keyCount` keys, and deletes them. */

@@ -1,8 +1,10 @@
 /** SPEC §18: `status --check` fails while encryption is half done, and only then. */
+
 import { join } from "node:path"
 import { assert, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import { answered } from "../../scripts/processes/Asking.ts"
+import { inPlaintext } from "../../scripts/processes/NodeProcess.ts"
 import * as CommandInProcess from "../support/CommandInProcess.ts"
 import * as ProcessCluster from "../support/ProcessCluster.ts"
 import * as Process from "../support/ProcessSealog.ts"
@@ -35,9 +37,13 @@ it.live(
       const founders = places.slice(0, 2)
       const kek = ["--kek-file", (yield* Process.fresh).kekFile]
       const flags = [...ProcessCluster.bootstrapFlags(founders), ...kek]
-      yield* Effect.forEach(founders, (place) => ProcessCluster.serveAt(place, flags), {
-        concurrency: "unbounded"
-      })
+      yield* Effect.forEach(
+        founders,
+        (place) => ProcessCluster.serveAt(place, flags, inPlaintext),
+        {
+          concurrency: "unbounded"
+        }
+      )
       const run = (...line: ReadonlyArray<string>) =>
         Process.succeed(...line, ...ProcessCluster.socketOf(first))
       yield* ProcessCluster.put(founders, "k", "written in plaintext")

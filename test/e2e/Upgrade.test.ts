@@ -157,7 +157,7 @@ const leasedKey = "leased"
 const foundSealed = Effect.fnUntraced(function* (program: string) {
   const { kekFile } = yield* Process.fresh
   const directory = yield* Process.temporaryDirectory
-  const cluster = yield* ProcessCluster.start({ program, kekFile })
+  const cluster = yield* ProcessCluster.start({ program, kekFile, launch: NodeProcess.inPlaintext })
   const run = (...line: ReadonlyArray<string>) =>
     Effect.map(NodeProcess.runReleased(program, ...line), (ended) => Process.json(ended) as Answer)
   const values = {

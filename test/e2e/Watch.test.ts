@@ -2,6 +2,7 @@
  * SPEC §22: a watcher of a cluster of real processes receives every change exactly once, whatever happens
  * to the nodes. Also checks the output of `sealog kv watch`.
  */
+
 import { join } from "node:path"
 import { assert, describe, expect, it } from "@effect/vitest"
 import * as Context from "effect/Context"
@@ -12,6 +13,7 @@ import * as Layer from "effect/Layer"
 import * as Option from "effect/Option"
 import * as Stream from "effect/Stream"
 import * as Cluster from "../../scripts/processes/Cluster.ts"
+import { inPlaintext } from "../../scripts/processes/NodeProcess.ts"
 import * as PlainClient from "../../scripts/processes/PlainClient.ts"
 import * as TemporaryDirectory from "../../scripts/processes/TemporaryDirectory.ts"
 import * as Endpoint from "../../src/domain/Endpoint.ts"
@@ -33,7 +35,13 @@ describe("a watch on a cluster", () => {
         const kekFile = join(directory, "kek")
         yield* Process.sealog("kek", "generate", "--out", kekFile)
         const flags = ["--compaction-entries", "50", "--compaction-tail-entries", "10"]
-        const cluster = yield* Cluster.start({ directory, names, kekFile, flags })
+        const cluster = yield* Cluster.start({
+          directory,
+          names,
+          kekFile,
+          flags,
+          launch: inPlaintext
+        })
         const endpoints = names.map((name) => Endpoint.format(cluster.endpointOf(name)))
         const clientOf = (...clientEndpoints: ReadonlyArray<string>) =>
           Layer.build(SealogClient.layer({ endpoints: clientEndpoints, deadline: "2 minutes" }))

@@ -97,9 +97,6 @@ describe("rotating and retiring both data keys", () => {
           yield* ProcessCluster.founded(all, flagsOf, atLevel(level))
           const operator = ProcessCluster.socketOf(all[0]!)
           yield* succeed("upgrade", "finish", ...operator)
-          // No audit is clean at a level that keeps the names in plaintext.
-          const enabled = yield* sealog("encryption", "enable", "--yes", ...operator)
-          expect(enabled.code, enabled.stderr).toBe(level < Level.sealedNames ? 1 : 0)
           yield* succeed(
             "access",
             "add",

@@ -127,7 +127,10 @@ const courseOf = Effect.fnUntraced(function* (
 
 /** Starts the node and kills it before, during or after its log replay. */
 const killStart = Effect.fnUntraced(function* (life: Life, afterMillis: number) {
-  const node = yield* NodeProcess.start(NodeProcess.serveArguments(life.options))
+  const node = yield* NodeProcess.start(
+    NodeProcess.serveArguments(life.options),
+    life.options.launch
+  )
   yield* Effect.sleep(afterMillis)
   yield* kill(life, node)
   life.tally.startsKilled += 1
@@ -223,7 +226,12 @@ const playLife = Effect.fnUntraced(function* (rounds: Plan.Life, options: Option
   const kekRun = yield* CommandInProcess.run(["kek", "generate", "--out", kekFile])
   if (kekRun.code !== 0) return yield* new RoundsEnded({ message: kekRun.stderr })
   const life: Life = {
-    options: { directory: join(directory, "data"), nodeName: "killed", kekFile },
+    options: {
+      directory: join(directory, "data"),
+      nodeName: "killed",
+      kekFile,
+      launch: NodeProcess.inPlaintext
+    },
     seed: options.seed,
     ledger: new Ledger(),
     tally,

@@ -53,7 +53,6 @@ export const run = Effect.fnUntraced(function* (parts: Parts) {
     { concurrency: "unbounded" }
   )
   const operator = ["--endpoint", join(directory, `clients-${nodes[0]}`, "SOCKET")]
-  yield* runCommand("encryption", "enable-storage-envelope", ...operator)
   const clientProcesses = yield* Effect.forEach(clients, (name) =>
     Effect.gen(function* () {
       const file = join(directory, `${name}.access`)

@@ -71,7 +71,7 @@ const scenario = Effect.fnUntraced(function* (
   const keepsLog = (nodeName: string) => nodeName !== `n${nodeCount}`
   const isImpatient = planted === "impatient-node"
   const founding = { directory, nodeCount, seed, apartMillis, failpoints, keepsLog, isImpatient }
-  const cluster = yield* founded(founding)
+  const cluster = yield* founded({ ...founding, beginsInPlaintext: true })
   const { nodes, operator, places } = cluster
   say("the cluster has a leader")
   const witnesses = yield* Witnesses.begin({ ...cluster, ...stage, seed })

@@ -171,7 +171,8 @@ const scenario = Effect.fnUntraced(function* (
   const cluster = yield* founded({
     ...{ apartMillis, directory, planted },
     seed: plan.seed,
-    nodeCount: plan.nodeCount
+    nodeCount: plan.nodeCount,
+    beginsInPlaintext: plan.lanes.flat().some(({ kind }) => kind === "encrypt")
   })
   say("the cluster has a leader")
   const witnesses = yield* Witnesses.begin({ ...cluster, ...stage, seed: plan.seed })

@@ -22,7 +22,13 @@ const startNode = Effect.gen(function* () {
   const failpoints = join(directory, "failpoints")
   yield* Failpoints.prepare(failpoints)
   const numbers = seededNumbers(1)
-  const nodes = yield* Nodes.make({ directory, kekFile, random: numbers.next, failpoints })
+  const nodes = yield* Nodes.make({
+    directory,
+    kekFile,
+    random: numbers.next,
+    failpoints,
+    beginsInPlaintext: true
+  })
   yield* nodes.start(yield* nodes.place("n1"), [])
   yield* nodes.ready("n1")
   const operator = yield* Operator.make(nodes, numbers)

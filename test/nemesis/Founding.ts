@@ -12,6 +12,7 @@ export interface Options {
   readonly directory: string
   readonly seed: number
   readonly nodeCount: number
+  readonly beginsInPlaintext: boolean
   readonly apartMillis?: number | undefined
   readonly failpoints?: string
   readonly keepsLog?: (nodeName: string) => boolean

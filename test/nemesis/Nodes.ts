@@ -39,6 +39,7 @@ export interface Place {
 export interface Options {
   readonly directory: string
   readonly kekFile: string
+  readonly beginsInPlaintext: boolean
   readonly random: () => number
   /** The one-way latency between nodes. */
   readonly apartMillis?: number | undefined
@@ -202,8 +203,9 @@ const placeOf = Effect.fnUntraced(function* (
 
 const launchOf = (
   { boundPort, log, nodeName, peer }: Place,
-  { failpoints, isImpatient = false, keepsLog = () => false, planted }: Options
+  { beginsInPlaintext, failpoints, isImpatient = false, keepsLog = () => false, planted }: Options
 ): NodeProcess.Launch => ({
+  beginsInPlaintext,
   wrapper: [...intoFile, log],
   // The preload changes only the modules of the command that was bundled with it.
   program: BuiltPrograms.pathOf("src/main.ts"),

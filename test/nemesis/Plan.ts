@@ -74,13 +74,13 @@ export function make(seed: number, nodeCount?: 3 | 5): Plan {
   const first = fault(kinds[seed % kinds.length]!)
   const rest = Array.from({ length: faultsPerLane - 1 }, randomFault)
   const other = Array.from({ length: faultsPerLane }, randomFault)
-  const isEncrypted = first.kind !== "encrypt" && numbers.next() < 0.4
+  const encryptsLater = first.kind !== "encrypt" && numbers.next() < 0.4
   return {
     seed,
     nodeCount: nodeCount ?? size,
     lanes: [
       [first, ...rest],
-      isEncrypted ? other.with(numbers.below(faultsPerLane), fault("encrypt")) : other
+      encryptsLater ? other.with(numbers.below(faultsPerLane), fault("encrypt")) : other
     ]
   }
 }

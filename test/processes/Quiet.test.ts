@@ -1,7 +1,9 @@
 /** The wait for a quiet cluster: each thing that it waits for, and real nodes that replace their keys. */
+
 import { describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Cluster from "../../scripts/processes/Cluster.ts"
+import { inPlaintext } from "../../scripts/processes/NodeProcess.ts"
 import * as Quiet from "../../scripts/processes/Quiet.ts"
 import * as Level from "../../src/domain/level/Level.ts"
 import * as ProcessCluster from "../support/ProcessCluster.ts"
@@ -81,7 +83,7 @@ const expectPinsApplied = Effect.fnUntraced(function* (
 it.live("three members are quiet only once each has applied the new pins of all", () =>
   Effect.gen(function* () {
     const { all, kek } = yield* ProcessCluster.setUp(3)
-    const { nodes } = yield* ProcessCluster.founded(all, () => kek)
+    const { nodes } = yield* ProcessCluster.founded(all, () => kek, inPlaintext)
     const enable = ["encryption", "enable-storage-envelope", ...ProcessCluster.socketOf(all[0]!)]
     yield* Effect.forkChild(Process.sealog(...enable))
     yield* nodes[0]!.said(/PhaseEntered/)
@@ -92,8 +94,7 @@ it.live("three members are quiet only once each has applied the new pins of all"
 
 it.live("a new encrypted node is quiet only once it has applied its new pin", () =>
   Effect.gen(function* () {
-    const launch = { environment: { SEALOG_BEGIN_IN_PLAINTEXT: "false" } }
-    const node = yield* Process.serve({ ...(yield* Process.fresh), launch })
+    const node = yield* Process.serve(yield* Process.fresh)
     yield* Quiet.wait([node])
     yield* expectPinsApplied(node, 1)
   })

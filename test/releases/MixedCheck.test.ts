@@ -25,7 +25,6 @@ it.live(
       )
       const atFirst = ProcessCluster.socketOf(places[0]!)
       yield* ProcessCluster.put(places, "a", "1")
-      yield* Process.succeed("encryption", "enable", "--yes", ...atFirst)
       yield* Process.succeed("kv", "history", "8", ...atFirst)
       const { since } = yield* Effect.gen(function* () {
         const put = (at: number) => Kv.put(`k${at % 50}`, "v".repeat([30, 1_024, 20_000][at % 3]!))

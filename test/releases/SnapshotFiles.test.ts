@@ -94,7 +94,6 @@ describe("a backup", () => {
         const file = fileOf("new")
         const cluster = ["--endpoint", place.listen]
         yield* ProcessCluster.serveAt(place, kek, NodeProcess.atLevel(Level.commonToPinned))
-        yield* succeed("encryption", "enable-storage-envelope", ...cluster)
         yield* succeed("kv", "put", "k", "v", ...cluster)
         yield* succeed("snapshot", "save", "--out", file, ...cluster)
         yield* released("snapshot", "verify", file, ...kek)

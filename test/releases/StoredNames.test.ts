@@ -239,9 +239,6 @@ describe("a snapshot that the leader sends to a member", () => {
         })
 
         const founder = yield* serveAt(n1, [...flags, "--peer-listen", n1.peer], old)
-        for (const step of ["enable-storage-envelope", "enable-raft-envelope"]) {
-          yield* succeed("encryption", step, ...socketOf(n1))
-        }
         const second = yield* joinBySnapshot([n1, n2], held)
         const third = yield* joinBySnapshot([n2, n3], old)
 

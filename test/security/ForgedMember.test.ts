@@ -85,7 +85,6 @@ describe("a client that forges a member's forwarded request", () => {
         const { kekFile } = yield* fresh
         const { nodes } = yield* ProcessCluster.founded(all, () => ["--kek-file", kekFile])
         const socket = ["--endpoint", join(all[0]!.directory, "SOCKET")]
-        yield* sealog("encryption", "enable-storage-envelope", ...socket)
         const out = join(yield* temporaryDirectory, "ops")
         const added = yield* sealog(
           "access",

@@ -54,7 +54,6 @@ it.live(
       const [victim, own] = all as [ProcessCluster.Place, ProcessCluster.Place]
       const cluster = ["--endpoint", victim.listen]
       yield* ProcessCluster.serveAt(victim, kek)
-      yield* succeed("encryption", "enable-storage-envelope", ...cluster)
       const slot = ["encryption", "slot", "add", "safe", "--recovery", "--json"]
       const added = json(yield* sealog(...slot, ...cluster)) as Record<string, string>
       writeFileSync(at("paper"), added.recoveryKey!, { mode: 0o600 })

@@ -15,7 +15,6 @@ it.live("members that are killed right after `rotate-kek` start with the new KEK
       Effect.map(sealog(...line, ...at), (result) =>
         assert.strictEqual(result.code, 0, result.stderr)
       )
-    yield* runOk("encryption", "enable-storage-envelope")
     yield* runOk("kv", "put", "k", "v")
     const [oldFile, newFile] = [`${kekFile}.old`, `${kekFile}.new`]
     copyFileSync(kekFile, oldFile)

@@ -32,7 +32,6 @@ const startNode = Effect.gen(function* () {
       assert.strictEqual(result.code, 0, result.stderr)
       return json(result) as Readonly<Record<string, unknown>>
     })
-  yield* done("encryption", "enable-storage-envelope")
   const directory = yield* temporaryDirectory
   const connected = Effect.fnUntraced(function* (name: string, role: string, prefix: string) {
     const out = join(directory, name)

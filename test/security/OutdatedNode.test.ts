@@ -23,7 +23,6 @@ it.live(
           assert.strictEqual(result.code, 0, result.stderr)
           return result.stdout
         })
-      yield* runOk("encryption", "enable-storage-envelope", ...operator)
       // The first grant raises the level, which needs an answer from every member.
       const directory = yield* temporaryDirectory
       const fileOf = (name: string) => join(directory, name)

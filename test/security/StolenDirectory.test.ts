@@ -2,11 +2,13 @@
  * SPEC §9: without the KEK, a copy of a member's data directory grants no access. Neither does a copy of the
  * member's key from before the cluster was encrypted.
  */
+
 import { createPrivateKey } from "node:crypto"
 import { readFileSync } from "node:fs"
 import { join } from "node:path"
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
+import { inPlaintext } from "../../scripts/processes/NodeProcess.ts"
 import * as NodeKey from "../../src/domain/peer/NodeKey.ts"
 import * as RpcConnection from "../../src/layers/wire/Connection.ts"
 import * as MemberRequests from "../support/MemberRequests.ts"
@@ -38,7 +40,11 @@ describe("the data directory of a member, without the KEK", () => {
           ProcessCluster.Place
         ]
         const { kekFile } = yield* fresh
-        const { flags, nodes } = yield* ProcessCluster.founded(all, () => ["--kek-file", kekFile])
+        const { flags, nodes } = yield* ProcessCluster.founded(
+          all,
+          () => ["--kek-file", kekFile],
+          inPlaintext
+        )
         const operator = ["--endpoint", join(first.directory, "SOCKET")]
         const runOk = (...line: ReadonlyArray<string>) =>
           Effect.map(sealog(...line, ...operator), (result) =>

@@ -42,7 +42,6 @@ describe("unauthenticated callers at the client port", () => {
         const operator = ["--endpoint", join(place.directory, "SOCKET")]
         const runOk = (...line: ReadonlyArray<string>) =>
           Effect.map(sealog(...line), (result) => assert.strictEqual(result.code, 0, result.stderr))
-        yield* runOk("encryption", "enable-storage-envelope", ...operator)
         const out = join(yield* temporaryDirectory, "app")
         yield* runOk("access", "add", "app", "--role", "write", "--out", out, ...operator)
 

@@ -49,6 +49,12 @@ export const fresh = Effect.gen(function* () {
   return { directory: join(directory, "data"), kekFile, nodeName: "a" }
 })
 
+/** Like `fresh`, for a node that stays in plaintext until the test encrypts it. */
+export const freshInPlaintext = Effect.map(fresh, (options) => ({
+  ...options,
+  launch: NodeProcess.inPlaintext
+}))
+
 /** Asserts the exit code and that stdout is a single line, and parses that line as JSON. */
 export const json = (ended: NodeProcess.Ended, code = 0): unknown => {
   assert.strictEqual(ended.code, code, ended.stderr + ended.stdout)

@@ -12,7 +12,6 @@ it.live("a new cluster's slots, clients and fingerprint are named, in text and i
     const on = (data: string, line: string) =>
       Process.succeed(...line.split(" "), "--endpoint", join(data, "SOCKET"))
     const node = yield* Process.serve(options)
-    yield* on(directory, "encryption enable --yes")
     const paper = JSON.parse(yield* on(directory, "encryption slot add safe --recovery --json"))
     yield* on(directory, `access add shop --role read --out ${at("shop")}`)
     yield* on(directory, `snapshot save --out ${at("snapshot")}`)
