@@ -16,6 +16,7 @@ import { Compacted, UpgradeUnfinished } from "../../domain/watch/Errors.ts"
 import type * as Locks from "../../services/locks/Locks.ts"
 import type * as KvStore from "../../services/requests/KvStore.ts"
 import { KeyContended } from "./KvModify.ts"
+import { FieldOwnerUnclear } from "./UnknownFields.ts"
 
 /** The failures of a read, other than the errors for invalid arguments. */
 export type KvReadFailure = KvStore.KvReadFailure
@@ -32,6 +33,7 @@ export const KvWriteFailure = Schema.Union([
   TxnFailure,
   TooManySessions,
   KeyContended,
+  FieldOwnerUnclear,
   LeaseTimeOutOfRange,
   UpgradeUnfinished
 ])

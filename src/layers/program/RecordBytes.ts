@@ -15,14 +15,18 @@ import * as Schema from "effect/Schema"
 import * as SchemaAST from "effect/SchemaAST"
 import type { Malformed } from "../../domain/bytes/Errors.ts"
 import { typeOf } from "../decorators/OptionArguments.ts"
+import * as CopyTrace from "./CopyTrace.ts"
 import * as JsonShape from "./JsonShape.ts"
 import type { Replacement } from "./KvModify.ts"
 import * as PendingWork from "./PendingWork.ts"
+import * as RecordObjects from "./RecordObjects.ts"
 import * as SchemaBytes from "./SchemaBytes.ts"
 import * as Text from "./Text.ts"
 import * as UnknownFields from "./UnknownFields.ts"
 
 type Parsed<A> = Result.Result<A, Schema.SchemaError>
+
+export type ModifyFailure = Malformed | Schema.SchemaError | UnknownFields.FieldOwnerUnclear
 
 export interface RecordBytes<A> extends Pick<SchemaBytes.SchemaBytes<A>, "decode"> {
   /** The `result` is the value that a read of the `bytes` returns. */
@@ -30,8 +34,9 @@ export interface RecordBytes<A> extends Pick<SchemaBytes.SchemaBytes<A>, "decode
   /** Encodes the result of `change`, which may run twice. `key` is used only in an error. */
   readonly modify: <E, R>(
     stored: { readonly key: string; readonly bytes: Uint8Array },
-    change: (value: A) => Effect.Effect<A, E, R>
-  ) => Effect.Effect<Replacement<A>, E | Malformed | Schema.SchemaError, R>
+    change: (value: A) => Effect.Effect<A, E, R>,
+    options: { readonly newObjects: boolean }
+  ) => Effect.Effect<Replacement<A>, E | ModifyFailure, R>
 }
 
 /** The engine's own errors quote the data. */
@@ -46,6 +51,8 @@ const stringify = (json: unknown): Parsed<string> =>
     catch: () =>
       Text.schemaErrorOf("a value must not contain a cycle, or a bigint under Schema.Any")
   })
+/** Returns a copy that the program cannot change, and in which no object occurs twice. */
+const treeOf = (json: unknown): unknown => JSON.parse(JSON.stringify(json))
 const strictly = { onExcessProperty: "error" } as const
 
 export function make<A>(schema: SchemaBytes.StorableSchema<A>, format: string): RecordBytes<A> {
@@ -95,33 +102,41 @@ export function make<A>(schema: SchemaBytes.StorableSchema<A>, format: string): 
   }
 
   const modifyKnownPart = Effect.fnUntraced(function* <E, R>(
-    text: string,
-    value: A,
-    change: (value: A) => Effect.Effect<A, E, R>
+    { text, value }: { readonly text: string; readonly value: A },
+    change: (value: A) => Effect.Effect<A, E, R>,
+    areNew: boolean
   ) {
     // A schema may read a form that it cannot write. The stored JSON then stands in for that form.
-    const json = structuredClone(Result.getOrElse(toJson(value), () => JSON.parse(text)))
-    const origins = UnknownFields.of(shape, text, { value, json })
+    const known = Result.getOrElse(toJson(value), () =>
+      JsonShape.knownPartOf(shape, JSON.parse(text))
+    )
+    const before = treeOf(known)
+    const storedOf = (value: A) => RecordObjects.of(shape, { value, json: before }, text)
+    const stored = storedOf(value)
     const result = yield* change(value)
-    const next = { value: result, json: (yield* Effect.fromResult(encode(result))).json }
-    let merged = origins.merge(next)
-    if (merged.isInDoubt) {
+    const json = treeOf((yield* Effect.fromResult(encode(result))).json)
+    const objectsOf = (value: A) => RecordObjects.of(shape, { value, json })
+    const next = objectsOf(result)
+    let trace = CopyTrace.none
+    if (UnknownFields.needsTrace(stored, next)) {
       const twin = yield* Effect.fromResult(fromText(text))
-      const traceOf = UnknownFields.of(shape, text, { value: twin, json }).trace()
+      const end = CopyTrace.begin(storedOf(twin))
       const again = yield* Effect.exit(Effect.suspend(() => change(twin)))
-      if (Exit.isSuccess(again)) merged = origins.merge(next, traceOf(again.value))
+      trace = end(next, Exit.isSuccess(again) ? objectsOf(again.value) : undefined)
     }
-    return yield* Effect.fromResult(replacementOf(merged.text))
+    const merged = yield* Effect.fromResult(UnknownFields.merge(stored, next, { areNew, trace }))
+    const whole = JSON.stringify(json, (_, part: unknown) => merged.get(part) ?? part)
+    return yield* Effect.fromResult(replacementOf(whole))
   })
 
   return {
     encode,
     decode: (bytes, key) => Result.map(read(bytes, key), ({ value }) => value),
-    modify: ({ bytes, key }, change) =>
+    modify: ({ bytes, key }, change, { newObjects }) =>
       Effect.flatMap(Effect.fromResult(read(bytes, key)), ({ json, text, value }) =>
         JsonShape.hasEveryField(json, value) || JsonShape.knownPartOf(shape, json) === json
           ? Effect.flatMap(change(value), (next) => Effect.fromResult(encode(next)))
-          : modifyKnownPart(text, value, change)
+          : modifyKnownPart({ text, value }, change, newObjects)
       )
   }
 }

@@ -1,24 +1,29 @@
-/** `modify` keeps each stored field that the schema does not know, with the object that it belongs to. */
+/** `modify` keeps each field that the schema does not know with its object, and never guesses that object. */
 import { isDeepStrictEqual } from "node:util"
 import { describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Equal from "effect/Equal"
+import * as Hash from "effect/Hash"
 import * as Option from "effect/Option"
 import * as Redacted from "effect/Redacted"
 import * as Schema from "effect/Schema"
 import * as SchemaGetter from "effect/SchemaGetter"
-import { Kv, KvValues } from "../../../src/index.ts"
+import { FieldOwnerUnclear, Kv, KvValues } from "../../../src/index.ts"
+import * as RecordBytes from "../../../src/layers/program/RecordBytes.ts"
 import { quietNode } from "../../support/QuietNode.ts"
+import { seedCount } from "../../support/SeedCount.ts"
+import { seededNumbers } from "../../support/SeededNumbers.ts"
 
 /** Returns the stored text after the change. In these tests, `x` is a field that the schema does not know. */
 const textAfter = Effect.fnUntraced(function* <A>(
   value: Schema.Codec<A, unknown>,
   text: string,
-  change: (value: A) => NoInfer<A>
+  change: (value: A) => NoInfer<A>,
+  options?: KvValues.NewObjectsOptions
 ) {
   const view = yield* KvValues.make({ prefix: "r/", value })
   yield* Kv.put("r/a", text)
-  const result = yield* view.modify("a", change)
+  const result = yield* view.modify("a", change, options)
   expect(result).toStrictEqual(yield* view.get("a"))
   return (yield* Kv.getText("r/a"))!
 })
@@ -32,6 +37,29 @@ const check = <A>(
   it.effect(title, () =>
     Effect.gen(function* () {
       expect(JSON.parse(yield* textAfter(value, JSON.stringify(before), change))).toEqual(after)
+    }).pipe(Effect.provide(quietNode()))
+  )
+
+/** The change fails at `path`. With `newObjects` it stores `after`, or fails again if there is none. */
+const refuses = <A>(
+  title: string,
+  value: Schema.Codec<A, unknown>,
+  [before, path, after]: readonly [unknown, string, unknown?],
+  change: (value: A) => NoInfer<A>
+) =>
+  it.effect(`it refuses ${title}`, () =>
+    Effect.gen(function* () {
+      const text = JSON.stringify(before)
+      for (const newObjects of after === undefined ? [undefined, true] : [undefined]) {
+        const failure = yield* Effect.flip(textAfter(value, text, change, { newObjects }))
+        expect(failure).toEqual(new FieldOwnerUnclear({ path }))
+        expect(failure.message).toContain(` ${path} `)
+        expect(yield* Kv.getText("r/a")).toBe(text)
+      }
+      if (after !== undefined)
+        expect(JSON.parse(yield* textAfter(value, text, change, { newObjects: true }))).toEqual(
+          after
+        )
     }).pipe(Effect.provide(quietNode()))
   )
 
@@ -51,7 +79,50 @@ describe("in a struct", () => {
       { note: "n", item: a, x: [1] },
       { item: stored("a", 2), x: [1] }
     ],
-    (user) => ({ item: item("a", user.item.count + 1) })
+    (user) => ({ item: more(user.item) })
+  )
+  refuses(
+    "a new object in the place of one with unknown fields",
+    User,
+    [{ item: a, x: 1 }, "$.item", { item: item("b"), x: 1 }],
+    () => ({ item: item("b") })
+  )
+  refuses(
+    "a new entry of a Schema.Record, and does not name its key",
+    Schema.Record(Schema.String, Item),
+    [{ a, b }, "$.*", { a: item("c"), b }],
+    (items) => ({ ...items, a: item("c") })
+  )
+  check(
+    "an object without unknown fields can be replaced, and one with them removed",
+    Schema.Struct({ one: Item, other: Schema.NullOr(Item) }),
+    [
+      { one: item("a"), other: b },
+      { one: item("c"), other: null }
+    ],
+    () => ({ one: item("c"), other: null })
+  )
+  check(
+    "both a kept object and its copy have the fields",
+    Schema.Struct({ current: Item, past: Schema.Array(Item) }),
+    [
+      { current: a, past: [] },
+      { current: stored("a", 2), past: [a] }
+    ],
+    ({ current }) => ({ current: more(current), past: [current] })
+  )
+  const Nested = Schema.Struct({ outer: Schema.Struct({ note: Schema.String, item: Item }) })
+  check(
+    "an unchanged object keeps its fields within a changed clone",
+    Nested,
+    [{ outer: { note: "1", item: a } }, { outer: { note: "2", item: a } }],
+    ({ outer }) => ({ outer: Object.assign(structuredClone(outer), { note: "2" }) })
+  )
+  refuses(
+    "a changed clone within a changed clone",
+    Nested,
+    [{ outer: { note: "1", item: a } }, "$.outer.item", { outer: { note: "2", item: item("b") } }],
+    () => ({ outer: { note: "2", item: item("b") } })
   )
   check(
     "an object takes its fields to another name, and leaves none behind",
@@ -112,34 +183,81 @@ describe("in an array", () => {
     ["removing", (items) => items.slice(1), [b, c]],
     ["reordering", (items) => items.toReversed(), [c, b, a]],
     ["cloning", (items) => structuredClone(items).toReversed(), [c, b, a]],
-    ["replacing", (items) => items.with(1, item("d")), [a, item("d"), c]],
-    ["removing and appending", (items) => [...items.slice(1), item("d")], [b, c, item("d")]],
+    ["removing and changing", (items) => items.slice(2).map(more), [stored("c", 2)]],
     [
       "changing every field",
       (items) => items.with(1, { ...items[1]!, ...item("d", 2) }),
       [a, { ...item("d", 2), x: "b" }, c]
     ],
     [
-      "changing, reordering, removing and appending",
-      (items) => [...items.slice(1).map(more).reverse(), item("a", 2)],
-      [stored("c", 2), stored("b", 2), item("a", 2)]
-    ],
-    [
       "changing in place",
       (items) => (items as Array<Item>).reverse().map((each) => Object.assign(each, { count: 2 })),
       [stored("c", 2), stored("b", 2), stored("a", 2)]
-    ],
-    [
-      "removing by structural equality",
-      (items) => [...items.filter((each) => !Equal.equals(each, item("b"))), item("d")],
-      [a, c, item("d")]
     ]
   ]
   for (const [title, change, after] of cases)
     check(`${title} leaves each element its own fields`, Items, [[a, b, c], after], change)
 
+  const replacements: ReadonlyArray<readonly [string, Change, ReadonlyArray<Item>, string]> = [
+    ["replacing", (items) => items.with(1, item("d")), [a, item("d"), c], "$[1]"],
+    [
+      "removing and appending",
+      (items) => [...items.slice(1), item("d")],
+      [b, c, item("d")],
+      "$[0]"
+    ],
+    [
+      "changing a clone",
+      (items) => structuredClone(items).map((each, at) => Object.assign(each, { count: at || 2 })),
+      [item("a", 2), b, item("c", 2)],
+      "$[0]"
+    ],
+    [
+      "changing, reordering, removing and appending",
+      (items) => [...items.slice(1).map(more).reverse(), item("a", 2)],
+      [stored("c", 2), stored("b", 2), item("a", 2)],
+      "$[0]"
+    ],
+    [
+      "removing by structural equality",
+      (items) => [...items.filter((each) => !Equal.equals(each, item("b"))), item("d")],
+      [a, c, item("d")],
+      "$[1]"
+    ]
+  ]
+  for (const [title, change, after, path] of replacements)
+    refuses(title, Items, [[a, b, c], path, after], change)
+
+  check(
+    "a copy keeps its own fields although it now equals another element",
+    Items,
+    [
+      [a, { ...stored("a", 2), x: "second" }],
+      [stored("a", 2), { ...stored("a", 3), x: "second" }]
+    ],
+    (items) => items.map(more)
+  )
+  let ticks = 0
+  it.effect("a copy keeps its fields although each run gives it another time", () =>
+    Effect.gen(function* () {
+      const text = yield* textAfter(Items, JSON.stringify([a, b]), (items) =>
+        items.map((each) => ({ ...each, count: 10 + ticks++ }))
+      )
+      expect(JSON.parse(text)).toEqual([stored("a", 10), stored("b", 11)])
+    }).pipe(Effect.provide(quietNode()))
+  )
+
   const twin = { ...a, x: "twin" }
   check("equal elements are told apart", Items, [[a, twin], [twin]], (items) => [{ ...items[1]! }])
+  refuses("a clone of one of two equal elements", Items, [[a, twin], "$[0]"], (items) =>
+    structuredClone(items.slice(1))
+  )
+  check(
+    "a clone of one of two identical elements keeps the fields",
+    Items,
+    [[a, a], [a]],
+    (items) => structuredClone(items.slice(1))
+  )
   check(
     "an element takes its fields to another array",
     Schema.Struct({ open: Items, done: Items }),
@@ -206,17 +324,16 @@ describe("in an array", () => {
       }
     ],
     ({ lines }) =>
-      new Order({ lines: [new Line({ id: 3, count: 1 }), new Line({ ...lines[1]!, count: 5 })] })
+      new Order({
+        lines: [new Line({ id: 3, count: 1 }), new Line({ id: lines[1]!.id, count: 5 })]
+      })
   )
 
   class Product extends Schema.Class<Product>("Product")(Item.fields) {}
-  check(
-    "a copy of an instance keeps its fields without an id, and a similar new instance gets none",
+  refuses(
+    "a new instance beside copies, which keep their fields without an id",
     Schema.Array(Product),
-    [
-      [a, b, c],
-      [item("d"), stored("c", 2), stored("b", 2)]
-    ],
+    [[a, b, c], "$[0]", [item("d"), stored("c", 2), stored("b", 2)]],
     (products) =>
       [item("d"), ...products.slice(1).map(more).reverse()].map((each) => new Product(each))
   )
@@ -239,7 +356,7 @@ describe("in an array", () => {
   )
 
   it.effect(
-    "the change runs once, unless an element may be a copy of one with unknown fields",
+    "the change runs once, unless it builds an object that may be a copy of one with unknown fields",
     () =>
       Effect.gen(function* () {
         const callCountOf = (items: ReadonlyArray<Item>, change: Change) => {
@@ -251,7 +368,7 @@ describe("in an array", () => {
           return Effect.map(textAfter(Items, JSON.stringify(items), counted), () => count)
         }
         expect(yield* callCountOf([item("a")], (items) => items.map(more))).toBe(1)
-        expect(yield* callCountOf([a], (items) => [...items, item("b")])).toBe(1)
+        expect(yield* callCountOf([a], (items) => items.toReversed())).toBe(1)
         expect(yield* callCountOf([a, b], (items) => items.slice(1))).toBe(1)
         expect(yield* callCountOf([a], (items) => items.map(more))).toBe(2)
       }).pipe(Effect.provide(quietNode()))
@@ -311,29 +428,77 @@ describe("in a union", () => {
   )
 })
 
-describe("a change that compares objects stores its own result", () => {
+describe("through the constructor of a class", () => {
+  class Email extends Schema.Class<Email>("Email")({ address: Schema.String }) {}
+  class Retired extends Schema.Class<Retired>("Retired")({ ...Email.fields, at: Schema.Int }) {}
+  class User extends Schema.Class<User>("User")({
+    email: Email,
+    past: Schema.Array(Retired),
+    items: Schema.Array(Item),
+    spare: Schema.Array(Item)
+  }) {}
+  const user = { email: { address: "old", x: true }, past: [], items: [a, b], spare: [], x: 0 }
+  const withNew = { ...user, email: { address: "new" } }
+  const email = new Email({ address: "new" })
+  const withEmail = (old: User) => new User({ ...old, email })
+
+  check(
+    "a copy in a field keeps its fields",
+    User,
+    [user, { ...user, email: { address: "new", x: true } }],
+    (old) => new User({ ...old, email: new Email({ ...old.email, address: "new" }) })
+  )
+  check(
+    "a copy of a plain struct keeps its fields",
+    User,
+    [user, { ...user, items: [stored("b", 2), stored("a", 2)] }],
+    (old) => User.make({ ...old, items: old.items.map(more).reverse() })
+  )
+  check(
+    "a struct and a copy take their fields to another array",
+    User,
+    [user, { ...user, items: [], spare: [stored("b", 2), a] }],
+    (old) => new User({ ...old, items: [], spare: [more(old.items[1]!), old.items[0]!] })
+  )
+  check(
+    "an equal element can be appended",
+    User,
+    [user, { ...user, items: [a, b, item("a")] }],
+    (old) => new User({ ...old, items: [...old.items, item("a")] })
+  )
+  refuses("a new instance in a field", User, [user, "$.email", withNew], withEmail)
+  refuses("a new instance after a look at the old hash", User, [user, "$.email", withNew], (old) =>
+    Hash.hash(old.email) === Hash.hash(email) ? old : withEmail(old)
+  )
+  refuses(
+    "a new instance if the copy may have gone elsewhere",
+    User,
+    [user, "$.email"],
+    (old) => new User({ ...old, email, past: [new Retired({ ...old.email, at: 1 })] })
+  )
+  refuses(
+    "copies that two fields pair in different ways",
+    User,
+    [{ ...user, items: [a, stored("b", 2)] }, "$.items[0]"],
+    (old) =>
+      new User({ ...old, items: old.items.map((each) => ({ ...each, count: 3 - each.count })) })
+  )
+})
+
+describe("a change that the marks of copies mislead", () => {
   const Items = Schema.Array(Item)
   const isA = (each: Item) => isDeepStrictEqual(each, item("a"))
-  check("if it removes one", Items, [[a, b], [item("b", 2)]], (items) =>
+  check("stores its own result", Items, [[a, b], [b]], (items) =>
+    structuredClone(items.filter((each) => !isA(each)))
+  )
+  refuses("if it removes one", Items, [[a, b], "$[0]"], (items) =>
     items.filter((each) => !isA(each)).map(more)
   )
-  check(
-    "if it changes one",
-    Items,
-    [
-      [a, b],
-      [item("a", 2), b]
-    ],
-    (items) => items.map((each) => (isA(each) ? more(each) : { ...each }))
+  refuses("if it changes one", Items, [[a, b], "$[0]"], (items) =>
+    items.map((each) => (isA(each) ? more(each) : each))
   )
-  check(
-    "if it relies on finding one",
-    Items,
-    [
-      [a, b],
-      [item("a", 2), b]
-    ],
-    (items) => items.with(0, more(items.find(isA)!))
+  refuses("if it relies on finding one", Items, [[a, b], "$[0]"], (items) =>
+    items.with(0, more(items.find(isA)!))
   )
 })
 
@@ -342,6 +507,24 @@ check(
   Schema.Struct({ owner: Schema.Struct({ id: Schema.Int }) }),
   [{ owner: { id: 1, isAdmin: true } }, { owner: { id: 2 } }],
   () => ({ owner: { id: 2 } })
+)
+
+const Members = Schema.Array(Schema.Struct({ id: Schema.Int, item: Item }))
+check(
+  "an element with another `id` inherits nothing, even within it",
+  Members,
+  [[{ id: 1, item: a, x: 1 }], [{ id: 2, item: item("a") }]],
+  () => [{ id: 2, item: item("a") }]
+)
+
+check(
+  "a changed clone keeps the fields of its `id`, also in another array",
+  Schema.Struct({ open: Members, done: Members }),
+  [
+    { open: [{ id: 1, item: item("a"), x: 1 }], done: [] },
+    { open: [], done: [{ id: 1, item: item("b"), x: 1 }] }
+  ],
+  () => ({ open: [], done: [{ id: 1, item: item("b") }] })
 )
 
 check(
@@ -366,13 +549,74 @@ check(
   () => ({ id: 2 })
 )
 
-it.effect("a change that orders at random gives no element the fields of another", () =>
-  Effect.gen(function* () {
-    let runCount = 0
-    const text = yield* textAfter(Schema.Array(Item), JSON.stringify([a, b]), (items) =>
-      (runCount++ === 0 ? items : items.toReversed()).map(more)
-    )
-    expect(runCount).toBe(2)
-    for (const { sku, x = sku } of JSON.parse(text)) expect(x).toBe(sku)
-  }).pipe(Effect.provide(quietNode()))
-)
+for (const other of [b, { ...stored("a", 5), x: "b" }]) {
+  let runCount = 0
+  refuses(
+    `a change that orders at random (${other.sku})`,
+    Schema.Array(Item),
+    [[a, other], "$[0]"],
+    (items) => (runCount++ % 2 === 0 ? items : items.toReversed()).map(more)
+  )
+}
+
+describe("a random change stores what a program that knows every field would store", () => {
+  const fields = { open: Schema.Array(Item), done: Schema.Array(Item) }
+  const Board = Schema.Struct(fields)
+  class BoardClass extends Schema.Class<BoardClass>("Board")(fields) {}
+  type Board = typeof Board.Type
+
+  function caseOf(seed: number) {
+    const { below } = seededNumbers(seed)
+    let skuCount = 0
+    const some = (countMax: number, make: (sku: string, count: number) => Item) =>
+      Array.from({ length: below(countMax + 1) }, () => make(`s${skuCount++}`, below(4)))
+    const listOf = () => some(4, (sku, count) => (below(4) === 0 ? item : stored)(sku, count))
+    const before = { open: listOf(), done: listOf() }
+    const plans = [...before.open, ...before.done].map(() => [below(4), below(5)])
+    const [added, isReversed] = [some(1, item), below(2) === 0]
+    const change = (board: Board): Board => {
+      const next = { open: [] as Array<Item>, done: [] as Array<Item> }
+      for (const [at, each] of [...board.open, ...board.done].entries()) {
+        const [step, move] = plans[at]
+        const isOpen = at < board.open.length === move > 0
+        if (step > 0) next[isOpen ? "open" : "done"].push(step === 1 ? more(each) : each)
+      }
+      return { open: [...next.open, ...added], done: isReversed ? next.done.reverse() : next.done }
+    }
+    return {
+      text: JSON.stringify(before),
+      after: change(before),
+      change,
+      hasAdded: added.length > 0
+    }
+  }
+  const seeds = Array.from({ length: seedCount({ few: 500, all: 2_000 }) }, (_, at) => at)
+
+  /** Returns the seeds whose change is refused. */
+  const refusedOf = <A extends Board>(
+    schema: Schema.Codec<A, unknown>,
+    build: (board: Board) => A
+  ) => {
+    const { modify } = RecordBytes.make(schema, "board")
+    return seeds.filter((seed) => {
+      const { after, change, hasAdded, text } = caseOf(seed)
+      const changed = modify(
+        { key: "a", bytes: Buffer.from(text) },
+        (board) => Effect.succeed(build(change(board))),
+        { newObjects: hasAdded }
+      )
+      const result = Effect.runSync(
+        Effect.catchTag(changed, "FieldOwnerUnclear", () => Effect.undefined)
+      )
+      if (result !== undefined) expect(JSON.parse(`${result.bytes}`), `seed ${seed}`).toEqual(after)
+      return result === undefined
+    })
+  }
+
+  it("on plain structs", () => expect(refusedOf(Board, (board) => board)).toEqual([]))
+
+  it("through a constructor, or stores nothing if equal numbers confuse the copies", () => {
+    const refused = refusedOf(BoardClass, (board) => new BoardClass(board))
+    expect(refused.length).toBeLessThan(seeds.length / 8)
+  })
+})
