@@ -7,12 +7,15 @@
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"
+import { asBuffer } from "../../domain/bytes/ByteReader.ts"
+import * as Envelope from "../../domain/encryption/Envelope.ts"
 import { type Grant, includes } from "../../domain/grants/Access.ts"
 import { AccessRefused } from "../../domain/grants/Errors.ts"
 import type { Revision, Term } from "../../domain/Ids.ts"
 import * as StateScan from "../../domain/integrity/StateScan.ts"
 import * as Span from "../../domain/kv/Span.ts"
 import * as Value from "../../domain/kv/Value.ts"
+import * as WaiterKey from "../../domain/lease/WaiterKey.ts"
 import { behind, type Row } from "../../domain/state/StateTransaction.ts"
 import * as History from "../../domain/watch/History.ts"
 import * as HistoryRecord from "../../domain/watch/HistoryRecord.ts"
@@ -29,7 +32,7 @@ export const make = Effect.gen(function* () {
   const { keepHistoryBytes } = yield* NodeConfig
 
   /** Scans the history from revision `first` to its end, because a new start removes every row. */
-  const scan = Effect.fnUntraced(function* (prefix: Uint8Array, first: number) {
+  const scan = Effect.fnUntraced(function* (isDeletion: DeletionTest, first: number) {
     let finding: "none" | "deletion" = "none"
     const turn = yield* TimeSlice.make
     const nowMillis = yield* Clock.currentTimeMillis
@@ -41,7 +44,7 @@ export const make = Effect.gen(function* () {
       const read = () => store.reader.range("history", { ...StateScan.page, from, until })
       const rows = turn.portion(() => StateScan.unlessDamaged(read))
       if (rows === undefined || rows.some(({ damage }) => damage !== undefined)) return "damage"
-      if (rows.some((row) => isDeletion(row, prefix, nowMillis))) finding = "deletion"
+      if (finding === "none" && rows.some((row) => isDeletion(row, nowMillis))) finding = "deletion"
       const last = rows.at(-1)
       if (last === undefined) break
       // Only damage puts a row out of order, and the scan would not end.
@@ -69,23 +72,39 @@ export const make = Effect.gen(function* () {
       )
     if (mayReadPast(grant)) return yield* propose(false)
     const unscanned = applied.revision + 1
-    const finding = yield* scan(grant.prefix, 1)
+    const isDeletion = deletionTestOf(grant.prefix)
+    const finding = yield* scan(isDeletion, 1)
     // Damage may hide a deletion, and a node halts at a damaged row that it must remove.
     if (finding === "damage") return yield* new AccessRefused({ reason: "historyDamaged" })
     if (finding === "deletion") return yield* propose(true)
     const outcome = yield* propose(false)
     // A deletion can overtake the grant. The grant's caller gets no answer until that one is hidden too.
     const isOvertaken =
-      outcome._tag === "Applied" && (yield* scan(grant.prefix, unscanned)) === "deletion"
+      outcome._tag === "Applied" && (yield* scan(isDeletion, unscanned)) === "deletion"
     if (isOvertaken && applied.members.access.has(grant.name)) yield* propose(true)
     return outcome
   })
 })
 
-/** An expired value counts, because the entry that deletes it may follow the grant. */
-function isDeletion(row: Row, prefix: Uint8Array, nowMillis: number): boolean {
-  if (!Span.startsWith(HistoryRecord.keyOf(row), prefix)) return false
-  if (HistoryRecord.isRemoval(row.value)) return true
-  const value = Result.getOrUndefined(Value.decode(row.value))
-  return value === undefined || (value.expiresAt ?? Number.POSITIVE_INFINITY) <= nowMillis
+/** Must see the rows in their order. */
+type DeletionTest = (row: Row, nowMillis: number) => boolean
+
+/**
+ * An expired value counts, because the entry that deletes it may follow the grant. The key of a lock's waiter
+ * has no value to hide, so its removal counts only if the history holds one, as for an election's candidate.
+ */
+function deletionTestOf(prefix: Uint8Array): DeletionTest {
+  const waitersWithValue = new Set<string>()
+  return (row, nowMillis) => {
+    const key = HistoryRecord.keyOf(row)
+    if (!Span.startsWith(key, prefix)) return false
+    const waiter = WaiterKey.isMarked(key) ? asBuffer(key).toString("latin1") : undefined
+    if (HistoryRecord.isRemoval(row.value))
+      return waiter === undefined || waitersWithValue.has(waiter)
+    const value = Result.getOrUndefined(Value.decode(row.value))
+    if (value === undefined) return true
+    const emptyBytes = value.isSealed ? Envelope.overheadBytes : 0
+    if (waiter !== undefined && value.bytes.length > emptyBytes) waitersWithValue.add(waiter)
+    return (value.expiresAt ?? Number.POSITIVE_INFINITY) <= nowMillis
+  }
 }
