@@ -4,8 +4,12 @@ import { once } from "node:events"
 import { type AddressInfo, connect, createServer, type Socket } from "node:net"
 import { networkInterfaces } from "node:os"
 import * as Effect from "effect/Effect"
+import * as Exit from "effect/Exit"
+import * as Logger from "effect/Logger"
+import * as TestClock from "effect/testing/TestClock"
 import { describe, expect, it, onTestFinished } from "vitest"
 import * as LoopbackOwner from "../../../src/layers/socket/LoopbackOwner.ts"
+import { LogLines } from "../../support/LogLines.ts"
 
 describe("with a given table", () => {
   const connection = {
@@ -17,11 +21,25 @@ describe("with a given table", () => {
   }
   const rowOf = (id: number, inode = 77, ends = "0100007F:C001 0100007F:1B9E") =>
     `   1: ${ends} 01 00000000:00000000 00:00000000 00000000 ${String(id).padStart(5)}        0 ${inode} 1 0\n`
+  /** gVisor pads the inode, and lists no closed sockets. */
+  const paddedRowOf = (id: number) =>
+    `   1: 0100007F:C001 0100007F:1B9E 01 00000000:00000000 00:00000000 00000000 ${String(id).padStart(5)}        0       12 1 0000000000000000 0 0 0 0 -1\n`
+  const listener = rowOf(1000, 70, "0100007F:1B9E 00000000:0000").replace(" 01 ", " 0A ")
+  const nodeEnd = rowOf(1000, 71, "0100007F:1B9E 0100007F:C001")
+  const errorOf = (code: string) => Object.assign(new Error(code), { code })
+  type File = string | Error
   /** Each read returns the next table, and the last table stays. */
-  const lookupOf = (tables: Array<string>, ownId = 1000, map = "  0  0 4294967295\n") =>
+  const lookupOf = (
+    tables: Array<File>,
+    ownId = 1000,
+    map: File = "  0  0 4294967295\n",
+    ipv6: File = errorOf("ENOENT")
+  ) =>
     LoopbackOwner.make(async function* (name) {
-      if (name === "net/tcp6") throw new Error("this machine has no IPv6")
-      yield name === "uid_map" ? map : tables.length > 1 ? tables.shift()! : tables[0]!
+      const next = () => (tables.length > 1 ? tables.shift()! : tables[0]!)
+      const file = name === "net/tcp6" ? ipv6 : name === "uid_map" ? map : next()
+      if (file instanceof Error) throw file
+      yield file
     }, ownId)
   const ownerBy = (...given: Parameters<typeof lookupOf>) =>
     Effect.runPromise(lookupOf(...given)(connection))
@@ -35,9 +53,47 @@ describe("with a given table", () => {
     ["the node's end", [rowOf(1000, 77, "0100007F:1B9E 0100007F:C001")], "unknown"],
     ["another address", [rowOf(1000, 77, "0200007F:C001 0100007F:1B9E")], "unknown"],
     ["a row that two reads miss", ["", "", rowOf(1000)], "own"],
-    ["no row", [""], "unknown"]
+    ["no row", [""], "unknown"],
+    ["this account under gVisor", [paddedRowOf(1000)], "own"],
+    ["another account under gVisor", [paddedRowOf(1001)], "other"],
+    ["a connection that was reset", [listener], "closed"],
+    ["a peer that has hung up", [listener + nodeEnd.replace(" 01 ", " 08 ")], "closed"],
+    ["a connected peer that the table does not list", [listener + nodeEnd], "unknown"],
+    ["a missing table", [errorOf("ENOENT")], "unknown"],
+    ["a forbidden table", [errorOf("EACCES")], "unknown"]
   ])("judges %s", async (_name, tables, owner) => {
     expect(await ownerBy(tables)).toBe(owner)
+  })
+
+  /** Runs a lookup on the test clock, so that its pauses take no time. */
+  const inTime = (lookup: Effect.Effect<LoopbackOwner.Owner>, log = new LogLines()) =>
+    Effect.gen(function* () {
+      const fiber = yield* Effect.forkChild(lookup)
+      for (let step = 0; step < 100 && fiber.pollUnsafe() === undefined; step++)
+        yield* Effect.andThen(TestClock.withLive(Effect.sleep(1)), TestClock.adjust(250))
+      return fiber.pollUnsafe()
+    }).pipe(Effect.provide([TestClock.layer(), Logger.layer([log.logger])]), Effect.runPromise)
+
+  it.each(["EMFILE", "ENFILE", "ENOMEM", "EIO"])(
+    "closes the connection if any of its reads keeps failing with %s",
+    async (code) => {
+      for (const lookup of [
+        lookupOf([errorOf(code)]),
+        lookupOf([""], 1000, "", errorOf(code)),
+        lookupOf([rowOf(65_534)], 65_534, errorOf(code))
+      ])
+        expect(await inTime(lookup(connection))).toEqual(Exit.succeed("closed"))
+    }
+  )
+
+  it.each([
+    [1000, "own"],
+    [1001, "other"]
+  ])("logs a short failure once, and then judges the id %i as %s", async (id, owner) => {
+    const log = new LogLines()
+    const lookup = lookupOf([errorOf("EMFILE"), errorOf("EMFILE"), rowOf(id)])
+    expect(await inTime(lookup(connection), log)).toEqual(Exit.succeed(owner))
+    expect(log.warnings.map(({ message }) => message)).toEqual([expect.stringContaining("EMFILE")])
   })
 
   it("trusts the id of `nobody` only if no unmapped account shows that id too", async () => {
@@ -73,12 +129,14 @@ describe.for([
   const isPossible = process.platform === "linux" && (hasIpv6 || !host.includes(":"))
   const lookup = Effect.runSync(LoopbackOwner.Current)
   const accepted = async (dial: (port: number) => void): Promise<Socket> => {
-    const server = createServer({ allowHalfOpen: true })
+    const server = createServer({ allowHalfOpen: true, pauseOnConnect: true })
     await once(server.listen(0, listen), "listening")
     dial((server.address() as AddressInfo).port)
     const [socket] = await once(server, "connection")
-    server.close()
-    onTestFinished(() => void socket.destroy())
+    onTestFinished(() => {
+      socket.destroy()
+      server.close()
+    })
     return socket
   }
 
@@ -92,6 +150,21 @@ describe.for([
     await once(client!.destroy(), "close")
     expect(await Effect.runPromise(lookup(socket))).toBe("closed")
   })
+
+  it.for(["before", "after"])(
+    "no stranger for a reset %s the node has read the peer's address",
+    async (moment, { skip }) => {
+      skip(!isPossible, "this machine lacks Linux or IPv6")
+      let connected: Promise<Socket>
+      const socket = await accepted((port) => {
+        const client = connect({ host, port })
+        connected = once(client, "connect").then(() => client)
+      })
+      if (moment === "after") expect(socket.remoteAddress).toBeDefined()
+      await once((await connected!).resetAndDestroy(), "close")
+      expect([await Effect.runPromise(lookup(socket)), socket.destroyed]).toEqual(["closed", false])
+    }
+  )
 
   it("this account for each of more connections than one read holds", async ({ skip }) => {
     skip(!isPossible, "this machine lacks Linux or IPv6")
