@@ -50,7 +50,9 @@ type Holder = Token | "tickets"
 
 /** Creates the budgets of a gateway. */
 export function make(): (holder: Holder, response: ServerResponse) => Rooms {
-  const [bodyRoomOf, answerRoomOf] = [makeBudget(), makeBudget()]
+  const limits = { connection: shareBytesMax, node: totalBytesMax }
+  const bodyRoomOf = makeRooms(new ByteBudget(limits))
+  const answerRoomOf = makeRooms(new ByteBudget(limits, { allowsOvertaking: true }))
   return (holder, response) => {
     let isReleased = false
     const release = (): void => {
@@ -72,8 +74,9 @@ export function make(): (holder: Holder, response: ServerResponse) => Rooms {
   }
 }
 
-function makeBudget(): (holder: Holder, afterTake: Effect.Effect<void>) => QueuedRoom {
-  const budget = new ByteBudget({ connection: shareBytesMax, node: totalBytesMax })
+function makeRooms(
+  budget: ByteBudget
+): (holder: Holder, afterTake: Effect.Effect<void>) => QueuedRoom {
   const shares = new Map<Holder, { readonly queue: ConnectionBudget; servedCount: number }>()
   return (holder, afterTake) => {
     if (!shares.has(holder)) shares.set(holder, { queue: new ConnectionBudget(), servedCount: 0 })
@@ -88,7 +91,7 @@ function makeBudget(): (holder: Holder, afterTake: Effect.Effect<void>) => Queue
   }
 }
 
-/** A queue is served in order, so the limit of requests bounds the wait in a queue that moves. */
+/** In a queue that moves, the limit of requests and `stallMillis` bound the wait. */
 const refuseAtStandstill = Effect.fnUntraced(function* ({
   servedCount
 }: QueuedRoom): Effect.fn.Return<never, KvHttpApi.NotNow> {

@@ -39,7 +39,8 @@ export class RequestRoom implements Room {
         this.bytes += bytes
         resume(next)
       }
-      const reservation = { bytes, caller, granted, refused: () => resume(onRefusal()) }
+      const refused = () => resume(onRefusal())
+      const reservation = { bytes, caller, holder: this, granted, refused }
       if (this.budget.take(this.connection, reservation)) return granted(Effect.void)
       return Effect.sync(() => this.budget.withdraw(this.connection, reservation))
     })
@@ -53,6 +54,6 @@ export class RequestRoom implements Room {
   settle(bytes: number): void {
     const rest = Math.max(0, this.bytes - bytes)
     this.bytes -= rest
-    if (rest > 0) this.budget.giveBack(this.connection, rest)
+    if (rest > 0) this.budget.giveBack(this.connection, rest, this)
   }
 }

@@ -115,31 +115,113 @@ describe("the memory budget for responses to clients", () => {
     expect(granted).toEqual([0, 1, 3, 2])
   })
 
-  it("never exceeds its limits, and eventually grants every request", () => {
-    const random = seededNumbers(7)
-    const budget = new ByteBudget(limits)
-    const connections = Array.from({ length: 5 }, () => new ConnectionBudget())
-    const held: Array<{ connection: ConnectionBudget; bytes: number }> = []
-    let asked = 0
-    let granted = 0
-    const giveBackOne = () => {
-      const [taken] = held.splice(random.below(held.length), 1)
-      budget.giveBack(taken!.connection, taken!.bytes)
-    }
-    for (let step = 0; step < 5_000; step++) {
-      if (held.length > 0 && random.below(2) === 0) giveBackOne()
-      const connection = connections[random.below(5)]!
-      const bytes = 1 + random.below(10)
-      const take = () => {
-        granted += 1
-        held.push({ connection, bytes })
+  it.each([false, true])(
+    "never exceeds its limits, and eventually grants every request; allows overtaking: %s",
+    (allowsOvertaking) => {
+      const random = seededNumbers(7)
+      const budget = new ByteBudget(limits, { allowsOvertaking })
+      const connections = Array.from({ length: 5 }, () => new ConnectionBudget())
+      const held: Array<{ connection: ConnectionBudget; bytes: number }> = []
+      let asked = 0
+      let granted = 0
+      const giveBackOne = () => {
+        const [taken] = held.splice(random.below(held.length), 1)
+        budget.giveBack(taken!.connection, taken!.bytes)
       }
-      asked += 1
-      if (budget.take(connection, { bytes, granted: take })) take()
-      expect(budget.bytesTaken).toBeLessThanOrEqual(limits.node)
-      expect(connections.every((each) => each.bytes <= limits.connection)).toBe(true)
+      for (let step = 0; step < 5_000; step++) {
+        if (held.length > 0 && random.below(2) === 0) giveBackOne()
+        const connection = connections[random.below(5)]!
+        const bytes = 1 + random.below(10)
+        const take = () => {
+          granted += 1
+          held.push({ connection, bytes })
+        }
+        asked += 1
+        if (budget.take(connection, { bytes, granted: take })) take()
+        expect(budget.bytesTaken).toBeLessThanOrEqual(limits.node)
+        expect(connections.every((each) => each.bytes <= limits.connection)).toBe(true)
+      }
+      while (held.length > 0) giveBackOne()
+      expect([granted, budget.bytesTaken]).toEqual([asked, 0])
     }
-    while (held.length > 0) giveBackOne()
-    expect([granted, budget.bytesTaken]).toEqual([asked, 0])
-  })
+  )
 })
+
+describe.each(["connection", "client", "node"])(
+  "with overtaking, at the limit of the %s,",
+  (level) => {
+    /** Each of the three limits is 16 when it is under test. */
+    const open = () => {
+      const budget = new ByteBudget(
+        { connection: 16, node: level === "node" ? 16 : 64 },
+        { allowsOvertaking: true }
+      )
+      const shared = new ConnectionBudget()
+      const client = level === "client" ? ("aa".repeat(32) as Pin) : undefined
+      return (bytes: number) => {
+        const connection = level === "connection" ? shared : new ConnectionBudget(client)
+        const read = {
+          isGranted: false,
+          giveBack: (part = bytes) => budget.giveBack(connection, part, read)
+        }
+        const granted = () => {
+          read.isGranted = true
+        }
+        if (budget.take(connection, { bytes, holder: read, granted })) granted()
+        return read
+      }
+    }
+
+    it("ranges that wait for slow readers hold up no get, and are served in order", () => {
+      const take = open()
+      const slow = [4, 4, 3, 3].map(take)
+      const ranges = [4, 4].map(take)
+      const getMany = () => {
+        for (let count = 0; count < 20; count++) {
+          const get = take(2)
+          expect(get.isGranted).toBe(true)
+          get.giveBack(1)
+          get.giveBack(1)
+        }
+      }
+      getMany()
+      expect(ranges.map(({ isGranted }) => isGranted)).toEqual([false, false])
+      slow[0]!.giveBack()
+      // The first range is now a slow reader too.
+      getMany()
+      expect(ranges.map(({ isGranted }) => isGranted)).toEqual([true, false])
+    })
+
+    it.each([0, 5, 12])(
+      "a range gets its turn in an endless stream of gets, beside %i stuck bytes",
+      (stuckBytes) => {
+        for (let seed = 0; seed < 50; seed++) {
+          const random = seededNumbers(seed)
+          const take = open()
+          take(stuckBytes)
+          const gets = Array.from({ length: 40 }, () => take(1 + random.below(2)))
+          const range = take(4)
+          for (let step = 0; step < 500 && !range.isGranted; step++) {
+            const granted = gets.filter(({ isGranted }) => isGranted)
+            const ended = granted[random.below(granted.length)]!
+            gets[gets.indexOf(ended)] = take(1 + random.below(2))
+            ended.giveBack()
+          }
+          expect(range.isGranted, `seed ${seed}`).toBe(true)
+        }
+      }
+    )
+
+    it("a read gets its turn in a stream of smaller reads, while a larger read waits for slow readers", () => {
+      const take = open()
+      take(13)
+      const gets = [1, 1, 1].map(take)
+      const [range, middle] = [take(4), take(2)]
+      for (let step = 0; step < 6; step++) {
+        gets.push(take(1))
+        if (gets[0]!.isGranted) gets.shift()!.giveBack()
+      }
+      expect([range.isGranted, middle.isGranted]).toEqual([false, true])
+    })
+  }
+)

@@ -204,6 +204,27 @@ it.effect(
     })
 )
 
+it.effect("an answer that waits for unread answers holds up no smaller answer", () =>
+  Effect.gen(function* () {
+    const [roomsOf, token] = [MemoryShares.make(), Tokens.make("one", one)]
+    const requests = yield* Effect.forEach([30, 4, 1], (size) =>
+      MemoryShares.reserve("answer", size * mebibyte).pipe(
+        Effect.provideService(
+          MemoryShares.Current,
+          roomsOf(token, { setTimeout: () => {} } as never)
+        ),
+        Effect.forkChild({ startImmediately: true })
+      )
+    )
+    yield* TestClock.adjust(1)
+    expect(requests.map((each) => each.pollUnsafe()?._tag)).toEqual([
+      "Success",
+      undefined,
+      "Success"
+    ])
+  })
+)
+
 it.effect(
   "a chunked upload reserves no memory while it is small, and reserves the maximum body size once it grows large",
   () =>

@@ -2,12 +2,18 @@
 import { assert, describe, it } from "@effect/vitest"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
+import * as Fiber from "effect/Fiber"
+import * as Layer from "effect/Layer"
 import * as PlainClient from "../../../scripts/processes/PlainClient.ts"
 import * as ChangeFrame from "../../../src/domain/api/ChangeFrame.ts"
-import type { Revision } from "../../../src/domain/Ids.ts"
+import type { Pin, Revision } from "../../../src/domain/Ids.ts"
 import * as Limits from "../../../src/domain/Limits.ts"
+import * as NodeConfigLive from "../../../src/layers/node/NodeConfigLive.ts"
+import * as ResponseBudget from "../../../src/layers/rpc/ResponseBudget.ts"
 import { KvStore } from "../../../src/services/requests/KvStore.ts"
+import { RequestCaller } from "../../../src/services/rpc/RequestCaller.ts"
 import { Telemetry } from "../../../src/services/telemetry/Telemetry.ts"
+import { settled, start } from "../../support/Fibers.ts"
 import * as FrontedCluster from "../../support/FrontedCluster.ts"
 import { servedNode } from "../../support/ServedNode.ts"
 import * as Sockets from "../../support/Sockets.ts"
@@ -45,6 +51,50 @@ describe("the responses to a client that does not read from its socket", () => {
         assert.strictEqual(results[0]?._tag, "Found")
         yield* Sockets.until(() => depths.answerBytes() === 0)
       })
+  )
+})
+
+describe("while slow readers hold the memory that a range needs, the node", () => {
+  const { mebibyte } = Limits
+  /** Returns a way to reserve memory as the requests of one more connection of the same client do. */
+  const connecting = Effect.map(ResponseBudget.make, (withBudget) =>
+    withBudget(Effect.context<never>()).pipe(
+      Effect.provideService(RequestCaller, { _tag: "Client", pin: "aa".repeat(32) as Pin }),
+      Effect.map(
+        (connection) => (room: "read" | "streamed", bytes: number, then: Effect.Effect<void>) =>
+          Effect.flatMap(ResponseBudget.ResponseBudget, (rooms) => rooms[room].take(bytes)).pipe(
+            Effect.andThen(then),
+            ResponseBudget.answering,
+            Effect.provideContext(connection),
+            start
+          )
+      )
+    )
+  )
+
+  it.effect.each(["read", "streamed"] as const)(
+    "serves the client's gets on every connection, and then the larger request: %s",
+    (room) =>
+      Effect.gen(function* () {
+        const connect = yield* connecting
+        const slow = yield* Effect.forEach([4, 4, 3, 3], (size) =>
+          Effect.flatMap(connect, (reserve) => reserve("read", size * mebibyte, Effect.never))
+        )
+        const [lister, getter] = [yield* connect, yield* connect]
+        const range = yield* lister(room, 4 * mebibyte, Effect.void)
+        for (const reserve of [getter, lister, getter, lister]) {
+          const get = yield* reserve("read", 2 * mebibyte, Effect.void)
+          yield* settled
+          assert.isDefined(get.pollUnsafe())
+        }
+        assert.isUndefined(range.pollUnsafe())
+        yield* Fiber.interrupt(slow[0]!)
+        yield* settled
+        assert.isDefined(range.pollUnsafe())
+      }).pipe(
+        Effect.provide(Layer.provideMerge(ResponseBudget.layer, NodeConfigLive.layer())),
+        Effect.provideService(Telemetry, { depths: {} } as never)
+      )
   )
 })
 
