@@ -54,9 +54,9 @@ it.effect("the cutover example stores all its writes if no layer of its nodes is
   }).pipe(inTime)
 )
 
-it.effect(
-  "a write fails with CutoverInFlight and is not stored while the cutover's barrier is still draining",
-  () =>
+it.effect.each(["leader", "follower"] as const)(
+  "a write at a %s fails with CutoverInFlight and is not stored while the cutover's barrier is still draining",
+  (role) =>
     Effect.gen(function* () {
       const [closed, mayDrain] = [yield* Latch.make(), yield* Latch.make()]
       const barrier = Layer.effect(
@@ -66,10 +66,11 @@ it.effect(
           drained: Effect.all([closed.open, mayDrain.await, original.drained], { discard: true })
         }))
       )
-      const { leader } = yield* open(() => ({ barrier }))
+      const members = yield* open(() => ({ barrier }))
+      const { leader } = members
       const running = yield* Effect.forkChild(Effect.provide(program, leader))
       yield* closed.await
-      yield* Effect.provide(write("late"), leader)
+      yield* Effect.provide(write("late"), members[role])
       yield* mayDrain.open
       yield* Fiber.join(running)
       expect(yield* TestConsole.logLines).toContain(

@@ -4,7 +4,7 @@
  * This node only relays the request; the leader checks, encrypts and proposes it. A forwarded request is
  * never forwarded again. This module never retries, so after `LeaderLost` the caller decides whether to
  * retry.
- * Proof: `test/layers/front/Forwarding.test.ts`, `WaitingCost.test.ts`.
+ * Proof: `test/layers/front/Forwarding.test.ts`, `HeldWrites.test.ts`, `WaitingCost.test.ts`.
  */
 import * as Effect from "effect/Effect"
 import * as RpcClient from "effect/rpc/RpcClient"
@@ -74,6 +74,10 @@ const untilLost = Effect.fnUntraced(function* (
   return `no answer within ${Math.round(boundMillis)} ms`
 })
 
+/** The part of a write's remaining time that the leader may use. */
+const leaderMillisOf = (deadline: WriteDeadline.WriteDeadline): number =>
+  deadline.remainingMillis() - TimeoutHeader.travelMillisOf(deadline.timeoutMillis)
+
 /**
  * Builds a function that tries a request on this node, and forwards the request if another node is the
  * leader. The wait for the leader's answer ends at a write's deadline, or else after `boundMillis`.
@@ -88,11 +92,12 @@ export const make = Effect.fnUntraced(function* (boundMillis: number) {
     deadline: WriteDeadline.WriteDeadline | undefined
   ) => {
     let isSent = false
+    if (deadline !== undefined && leaderMillisOf(deadline) < 1)
+      return Effect.fail(deadline.failure())
     const send: Ask<A, F | NotLeader> = (member) => {
-      const millis =
-        deadline &&
-        deadline.remainingMillis() - TimeoutHeader.travelMillisOf(deadline.timeoutMillis)
-      if (millis !== undefined && millis < 1) return Effect.fail(ForwardedOutcome.noLeader)
+      const millis = deadline && leaderMillisOf(deadline)
+      // The wait for a connection has used the time.
+      if (millis !== undefined && millis < 1) return Effect.fail(deadline!.failure())
       isSent = true
       if (millis === undefined) return atLeader(member)
       return RpcClient.withHeaders(atLeader(member), { [TimeoutHeader.name]: millis.toFixed(0) })

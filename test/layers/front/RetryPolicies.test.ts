@@ -40,6 +40,49 @@ const request = <E>(refusal: E) => {
   return { state, effect }
 }
 
+describe("a request whose retry is late reports", () => {
+  const late = new NotLeader({ leader: undefined, isLate: true, detail: "too busy" })
+  const [held, lost] = [new CutoverInFlight({}), new LeaderLost({ leader: 1, cause: "cut" })]
+  /** Returns attempts that end with `first` after `millis`, and then with `late` at the deadline. */
+  const attempts = <E>(first: E, millis: number) => {
+    let count = 0
+    return Effect.suspend(() =>
+      count++ === 0
+        ? Effect.as(Effect.sleep(millis), first as E | NotLeader)
+        : Effect.as(Effect.sleep(timeoutMillis - millis), late)
+    )
+  }
+  const ended = Effect.fnUntraced(function* <A, E>(request: Effect.Effect<A, E>) {
+    const fiber = yield* start(request)
+    for (let step = 0; step < 12; step++)
+      yield* Effect.andThen(TestClock.adjust(timeoutMillis / 10), settled)
+    return yield* Fiber.join(fiber)
+  })
+
+  it.effect.each([
+    { what: "the refusal that used its time", millis: 900, expected: held },
+    { what: "the lateness, if the retry used its time", millis: 100, expected: late }
+  ])("$what", ({ expected, millis }) =>
+    Effect.gen(function* () {
+      const { duringCutover, eachDuringCutover } = yield* RetryPolicies.make
+      const single = duringCutover(Effect.flip(attempts(held, millis)))
+      assert.strictEqual(yield* ended(Effect.flip(single)), expected)
+      const attempt = attempts(held, millis)
+      const frame = eachDuringCutover([1], () => Effect.map(attempt, (answer) => [answer]))
+      assert.strictEqual((yield* ended(frame))[0], expected)
+    }).pipe(Effect.provide(services))
+  )
+
+  it.effect("an unknown outcome, if an attempt may have been applied", () =>
+    Effect.gen(function* () {
+      const { untilKnown } = yield* RetryPolicies.make
+      const errors = [lost, held, late]
+      const request = untilKnown(Effect.suspend(() => Effect.fail(errors.shift()!)))
+      assert.strictEqual(yield* ended(Effect.flip(request)), lost)
+    }).pipe(Effect.provide(services))
+  )
+})
+
 describe("a node's retry policy for requests", () => {
   it.effect(
     "holds a request that was refused during a cutover, and retries it once when the quiescence barrier opens",
