@@ -3,13 +3,25 @@ import { describe, expect, it, vi } from "@effect/vitest"
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
+import * as Latch from "effect/Latch"
+import * as Layer from "effect/Layer"
 import * as RpcClient from "effect/rpc/RpcClient"
 import * as Failure from "../../../src/domain/api/Failure.ts"
 import * as KvFrame from "../../../src/domain/api/KvFrame.ts"
 import { GroupCommit } from "../../../src/domain/engine/GroupCommit.ts"
-import { Kv, KvStore, LeaseId, Leases } from "../../../src/index.ts"
+import {
+  KekProviderNone,
+  Kv,
+  KvStore,
+  LeaseId,
+  Leases,
+  Member,
+  MemoryCluster,
+  NodeName
+} from "../../../src/index.ts"
 import * as WriteDeadline from "../../../src/layers/runtime/WriteDeadline.ts"
-import { start } from "../../support/Fibers.ts"
+import { RaftEngine } from "../../../src/services/engine/RaftEngine.ts"
+import { settled, start } from "../../support/Fibers.ts"
 import { elected, inTime, until } from "../../support/FrontedCluster.ts"
 import { text } from "../../support/NodeCalls.ts"
 
@@ -196,4 +208,30 @@ it.effect("the wait for a leader counts towards the time-out of the proposal", (
     expect(millis).toBeGreaterThan(timeoutMillis - 500)
     expect(millis).toBeLessThanOrEqual(timeoutMillis)
   })
+)
+
+const nodeName = NodeName.make("n1")
+const alone = new MemoryCluster([nodeName])
+
+// A test clock has no pauses, so only real time tells the two kinds of deadline apart.
+it.live("a pause of the node counts towards the time-out of a write from another process", () =>
+  Effect.gen(function* () {
+    const engine = yield* RaftEngine
+    const rpc = alone.placeOf(nodeName).members.at(engine.status().id)!
+    yield* put("first")
+    const [isHeld, stall] = [Latch.makeUnsafe(false), Latch.makeUnsafe(false)]
+    yield* start(engine.betweenRounds(Effect.andThen(isHeld.open, stall.await)))
+    yield* isHeld.await
+    const request = rpc.KvPut({ key: text("k"), value: text("v") })
+    const call = yield* start(RpcClient.withHeaders(request, { "sealog-timeout": "1000" }))
+    yield* settled
+    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 1_100)
+    yield* stall.open
+    expect(yield* Effect.flip(Fiber.join(call))).toMatchObject({ _tag: "NotLeader", isLate: true })
+    expect(yield* Kv.getText("k")).toBeUndefined()
+  }).pipe(
+    Effect.provide(
+      Layer.provide(Member.layerKvMemory({ cluster: alone, nodeName }), KekProviderNone.layer)
+    )
+  )
 )

@@ -10,7 +10,9 @@ import { ByteBudget, ConnectionBudget } from "../../../src/domain/shares/ByteBud
 import { KvStore, MemoryDisk } from "../../../src/index.ts"
 import { OwnNode } from "../../../src/layers/node/OwnNode.ts"
 import { endlessRooms, ResponseBudget } from "../../../src/layers/rpc/ResponseBudget.ts"
+import * as ResultRoom from "../../../src/layers/rpc/ResultRoom.ts"
 import { RequestRoom } from "../../../src/layers/runtime/RequestRoom.ts"
+import * as WriteDeadline from "../../../src/layers/runtime/WriteDeadline.ts"
 import { RequestCaller } from "../../../src/services/rpc/RequestCaller.ts"
 import { settled, start } from "../../support/Fibers.ts"
 import { inTime } from "../../support/FrontedCluster.ts"
@@ -152,3 +154,49 @@ describe.each(["a frame", "a single transaction"])("%s", (kind) => {
       })
   )
 })
+
+it.effect(
+  "a late forwarded write takes along the waiting writes of its own client, and no others",
+  () =>
+    Effect.gen(function* () {
+      const budget = new ByteBudget({ connection: mebibyte, node: mebibyte })
+      const other = new RequestRoom(budget, new ConnectionBudget())
+      yield* other.take(mebibyte)
+      const connection = new ConnectionBudget()
+      const begun: Array<string> = []
+      const send = (caller: string, name: string, bytesMax: number) =>
+        WriteDeadline.within(
+          10_000,
+          ResultRoom.run({
+            ...{ bytesMax, caller, store: undefined, bytesOf: () => 0, orElse: Effect.succeed },
+            commands: () => [
+              {
+                _tag: "Txn",
+                compares: [],
+                onSuccess: [{ _tag: "Get", key: text("k") }],
+                onFailure: []
+              }
+            ],
+            write: () => Effect.sync(() => begun.push(name))
+          })
+        ).pipe(
+          Effect.provideService(ResponseBudget, {
+            ...endlessRooms,
+            written: new RequestRoom(budget, connection)
+          }),
+          Effect.match({ onSuccess: () => "applied", onFailure: ({ _tag }) => _tag }),
+          start
+        )
+      const late = yield* send("ada", "late", 1_000)
+      yield* TestClock.adjust(2_000)
+      const calls = [
+        late,
+        yield* send("bob", "another client's", 1_000),
+        yield* send("ada", "behind", 0)
+      ]
+      yield* TestClock.adjust(7_500)
+      other.settle(0)
+      expect(yield* inTime(Fiber.joinAll(calls))).toEqual(["NotLeader", "applied", "NotLeader"])
+      expect(begun).toEqual(["another client's"])
+    })
+)
