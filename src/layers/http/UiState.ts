@@ -3,6 +3,7 @@
  *
  * The browser only displays the result. Proof: `test/layers/http/UiState.test.ts`.
  */
+import * as Health from "../../domain/api/Health.ts"
 import * as EncryptEverything from "../procedures/EncryptEverything.ts"
 import type { Attention, ClusterView } from "./ClusterView.ts"
 import type { Progress } from "./EncryptionProgress.ts"
@@ -41,6 +42,8 @@ export interface Row {
 export interface State extends ClusterView {
   readonly headline: string
   readonly mayAdminister: boolean
+  /** Whether a majority of the voters answers. Every action but the audit needs that. */
+  readonly hasQuorum: boolean
   readonly steps: ReadonlyArray<Row>
   readonly verdict: (UiEncryption.Run["result"] & { readonly atMillis: number }) | undefined
   readonly warnings: ReadonlyArray<string>
@@ -56,6 +59,9 @@ const titles: Record<StepName, string> = {
   audit: "Audit every member"
 }
 
+const encryptButton = "“Encrypt everything…”"
+const auditButton = "“Audit every member…”"
+
 export function of(knowledge: Knowledge): State {
   const { failure, mayAdminister, view } = knowledge
   if (failure !== undefined) return unanswered(knowledge, failure)
@@ -63,20 +69,49 @@ export function of(knowledge: Knowledge): State {
   // The tracker only presumes that an idle encryption goes on. The page knows when its own run has ended.
   const isOver = run?.result !== undefined && knowledge.progress?.isWorking === false
   const known = { ...knowledge, run, progress: isOver ? undefined : knowledge.progress }
-  const attention = attentionOf(known)
+  const buttons = buttonsOf(known)
+  const attention = attentionOf(known).map((each) =>
+    each.hasButton && buttons.includes("encrypt")
+      ? { ...each, do: `press ${encryptButton} below, or ${each.do}` }
+      : each
+  )
   return {
     ...view,
     attention,
     mayAdminister,
+    hasQuorum: hasQuorum(view),
     headline: headlineOf(known, attention),
     steps:
       run === undefined && view.completedSteps.length === 0
         ? []
         : EncryptEverything.steps.map((name) => ({ title: titles[name], ...rowOf(name, known) })),
-    verdict: run?.result && { ...run.result, atMillis: run.atMillis },
+    verdict: run?.result && {
+      ...run.result,
+      atMillis: run.atMillis,
+      notes: [...run.result.notes, ...adviceAfter(run, view, buttons)]
+    },
     warnings: run?.warnings ?? [],
-    buttons: buttonsOf(known)
+    buttons
   }
+}
+
+const hasQuorum = ({ nodes }: ClusterView): boolean =>
+  Health.hasQuorum(
+    nodes.map(({ isReachable = false, name, votes }) => ({ nodeName: name, votes, isReachable }))
+  )
+
+/** Says how to go on after a run that has not proved the cluster clean. */
+function adviceAfter(
+  { kind, result }: Run,
+  view: ClusterView,
+  buttons: State["buttons"]
+): ReadonlyArray<string> {
+  if (result?.isClean !== false) return []
+  if (!isStepLeft(view) || (kind === "audit" && result.isAborted))
+    return [`Fix the cause, and press ${auditButton} to get a new verdict.`]
+  if (!buttons.includes("encrypt")) return []
+  const press = result.isAborted ? "Fix the cause, and press" : "Press"
+  return [`${press} ${encryptButton} to finish the encryption. It skips the completed steps.`]
 }
 
 /** Whether a step is known to be left. A silent member leaves the scrub unknown, which is not the same. */
@@ -93,7 +128,14 @@ function unanswered(
   failure: NonNullable<Knowledge["failure"]>
 ): State {
   const isDenied = failure._tag === "AccessDenied"
-  const blank = { mayAdminister: false, steps: [], verdict: undefined, warnings: [], buttons: [] }
+  const blank = {
+    mayAdminister: false,
+    hasQuorum: false,
+    steps: [],
+    verdict: undefined,
+    warnings: [],
+    buttons: []
+  }
   if (answeredBy !== undefined && !isDenied) {
     const what = `${answeredBy} answers, but its report on the cluster has not arrived`
     const attention = [{ isUrgent: true, what, do: failure.message }, ...view.attention]
@@ -137,7 +179,7 @@ function attentionOf(known: Knowledge): ReadonlyArray<Attention> {
     return view.attention.filter(({ isOfEncryption }) => !isOfEncryption)
   // With a step left, the view already says what to do.
   if (run?.result?.isClean === false && !isStepLeft(view)) {
-    const remedy = "fix the cause that is shown below, and audit again"
+    const remedy = `fix the cause that is shown below, and press ${auditButton} there`
     return [{ isUrgent: true, what: run.result.text, do: remedy }, ...view.attention]
   }
   if (progress?.isWorking !== false) return view.attention
@@ -181,7 +223,7 @@ function buttonsOf({ mayAdminister, progress, run, view }: Knowledge): State["bu
   if (!mayAdminister || (run !== undefined && run.result === undefined)) return []
   // Between two members, a rolling scrub shows no work.
   const isBusy = progress?.step === "scrub" || (progress?.step === "rewrite" && progress.isWorking)
-  if (isBusy || !isStepLeft(view)) return ["audit"]
+  if (isBusy || !isStepLeft(view) || !hasQuorum(view)) return ["audit"]
   if (view.phase === 2) return ["encrypt", "audit"]
   return ["encrypt", view.phase === 0 ? "sealValues" : "sealLog", "audit"]
 }

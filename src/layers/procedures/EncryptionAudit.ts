@@ -3,7 +3,8 @@
  *
  * An audit is clean only if every member has answered and none holds plaintext. Otherwise, `reasonsOf`
  * explains each problem.
- * Proof: `test/layers/command/encryption/AuditTable.test.ts`, `test/e2e/Audit.test.ts`.
+ * Proof: `EncryptionAudit.test.ts`, `test/layers/command/encryption/AuditTable.test.ts`,
+ * `test/e2e/Audit.test.ts`.
  */
 
 import type { AuditedMember, ClusterAudit } from "../../domain/api/AuditApi.ts"
@@ -13,6 +14,15 @@ import * as PrintableText from "../../domain/PrintableText.ts"
 
 export const isCleanMember = ({ audit }: AuditedMember): boolean =>
   audit !== undefined && MemberAudit.leftOf(audit).length === 0
+
+/** Whether the audit has seen plaintext on the member. Its other findings only leave plaintext possible. */
+export const hasPlaintext = ({ audit }: AuditedMember): boolean =>
+  audit !== undefined &&
+  MemberAudit.leftOf(audit).some((finding) => {
+    if (finding.what === "nodeKey") return audit.nodeKey?.isUnreadable !== true
+    if (finding.what === "snapshot") return finding.kind === "plaintext"
+    return ["entries", "values", "results", "names"].includes(finding.what)
+  })
 
 /** Whether the audit proves that no member holds plaintext. An audit that lists no members proves nothing. */
 export const isClean = ({ isConfirmed, members }: ClusterAudit): boolean =>

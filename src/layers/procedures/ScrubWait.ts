@@ -59,7 +59,7 @@ export function textOf({ fallingBehind, nodeNames, waitsFor }: Waiting): string 
 }
 
 /** How long to wait for a member that shows no progress, or does not answer: it may be restarting. */
-const stallMillisMax = 60_000
+export const stallMillisMax: number = 60_000
 const waitMillisMax = 3_600_000
 const pauseMillis = 500
 const lookMillis = 1_000

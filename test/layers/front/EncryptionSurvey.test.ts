@@ -6,6 +6,7 @@ import * as Layer from "effect/Layer"
 import * as TestClock from "effect/testing/TestClock"
 import type { EncryptionStatus } from "../../../src/domain/api/AdminApi.ts"
 import {
+  ConnectionLost,
   EndpointUnknown,
   EndpointUnreachable,
   RequestDied
@@ -89,6 +90,16 @@ describe("the query for every member's encryption status", () => {
         expect(result[4]?.unanswered?.message).toContain("ECONNREFUSED")
         expect(result[6]?.unanswered?.message).toContain("n9")
       })
+  )
+
+  it.effect("speaks of no write if the connection to a member is lost", () =>
+    Effect.gen(function* () {
+      const lost = Effect.fail(new ConnectionLost({ endpoint: "n2:1", cause: "closed" }))
+      const [, second] = yield* Effect.provide(survey, surveyOver([lost]))
+      expect(second!.unanswered!.message).toBe(
+        "the connection to n2:1 ended before the response arrived (closed)"
+      )
+    })
   )
 
   it.effect("leaves out the status of another node that answers at a member's address", () =>

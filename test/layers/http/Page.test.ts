@@ -214,6 +214,29 @@ describe("the web page", () => {
     })
   )
 
+  it.live("offers only the audit without a majority, also in a dialog that is open", () =>
+    Effect.gen(function* () {
+      const { page, tell } = yield* opened(state({ phase: 1 }))
+      const press = (name: string) =>
+        page.getByRole("button", { name, exact: true }).first().click()
+      yield* Effect.promise(() => press("Rotate…"))
+      const away = ["n3", "n4", "n5"].map((name) => member(name, { isReachable: false }))
+      const nodes = [member("n1", { role: "Leader" }), member("n2"), ...away]
+      yield* tell(state({ nodes, phase: 1 }))
+      yield* Effect.promise(async () => {
+        await page.locator("article.away").first().waitFor()
+        assert.deepStrictEqual(await page.locator("main button:visible").allInnerTexts(), [
+          "Audit every member…"
+        ])
+        assert.isTrue(await page.locator("#dialog-go").isDisabled())
+        await press("Close")
+        await press("Audit every member…")
+        await press("Audit")
+        await page.locator("#dialog").waitFor({ state: "hidden" })
+      })
+    })
+  )
+
   it.live("shows the age of its data when updates stop", () =>
     Effect.gen(function* () {
       const { page, tell } = yield* opened({ ...state(), nowMillis: 61_000 })

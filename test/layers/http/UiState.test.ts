@@ -19,7 +19,12 @@ const ended = (doneCount: number): UiState.Run => ({
   steps: steps
     .slice(0, doneCount + 1)
     .map((name, at) => ({ name, state: at < doneCount ? "done" : "failed" })),
-  result: { isClean: doneCount === steps.length, text: "the verdict", notes: [] }
+  result: {
+    isClean: doneCount === steps.length,
+    ...(doneCount < 5 && { isAborted: true }),
+    text: "the verdict",
+    notes: []
+  }
 })
 const pageOf = (view: ClusterView, more: Partial<UiState.Knowledge> = {}) => {
   const state = UiState.of({ view, mayAdminister: true, ...more })
@@ -86,6 +91,37 @@ describe("the state of the web page", () => {
       headline: "Action needed",
       buttons: ["encrypt", "audit"]
     })
+  })
+
+  it("offers only the audit without a majority, which no learner can make up", () => {
+    const away = { isReachable: false }
+    const nodes = [
+      member("n1"),
+      member("n2", away),
+      member("n3", away),
+      member("n4", { votes: false })
+    ]
+    for (const count of [0, 1, 3]) {
+      expect(pageOf({ ...viewAfter(count), nodes }).buttons).toEqual(["audit"])
+      expect(pageOf({ ...viewAfter(count), nodes: nodes.with(1, member("n2")) }).buttons).toContain(
+        "encrypt"
+      )
+    }
+  })
+
+  it("names the button that follows a run, and only one that it offers", () => {
+    const noteOf = (view: ClusterView, run: UiState.Run) =>
+      pageOf(view, { run }).verdict?.notes.join()
+    const audit = { ...ended(5), kind: "audit", missingSteps: [] } as const
+    const aborted = { ...audit, result: { ...audit.result!, isAborted: true } } as const
+    expect(noteOf(viewAfter(1), ended(1))).toMatch(/^Fix the cause.*“Encrypt everything…”/)
+    expect(noteOf(viewAfter(3), audit)).toMatch(/^Press “Encrypt everything…”/)
+    expect(noteOf(viewAfter(3), aborted)).toMatch(/“Audit every member…”/)
+    expect(noteOf(viewAfter(5), ended(5))).toMatch(/“Audit every member…”/)
+    expect(pageOf(viewAfter(5), { run: audit }).attention[0]?.do).toMatch(/“Audit every member…”/)
+    expect(noteOf(viewAfter(5), ended(6))).toBe("")
+    const nodes = [member("n1"), member("n2", { isReachable: false })]
+    expect(noteOf({ ...viewAfter(1), nodes }, ended(1))).not.toContain("“")
   })
 
   it("says why a step is unknown", () => {

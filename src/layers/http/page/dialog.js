@@ -4,7 +4,7 @@ import * as session from "./session.js"
 
 /** @typedef {import("../UiActions.ts").ActionResult} ActionResult */
 /** @typedef {{ title: string, text: string, go: string, action: object, rehearse?: boolean }} Proposal */
-/** @typedef {Proposal & { checksRoom?: boolean, closesOnSuccess?: boolean }} Plan */
+/** @typedef {Proposal & { checksRoom?: boolean, closesOnSuccess?: boolean, needsNoQuorum?: boolean }} Plan */
 
 const dialog = /** @type {HTMLDialogElement} */ (at("dialog"))
 const start = /** @type {HTMLButtonElement} */ (at("dialog-go"))
@@ -100,13 +100,14 @@ export const proposal = (text, plan, className = "") => {
 }
 
 /**
- * Withdraws a proposal that was made for another cluster. While the page offers no actions, none can be
+ * Withdraws a proposal that was made for another cluster. An action that the page no longer offers cannot be
  * confirmed.
  *
- * @param {{ clusterId: string | undefined, mayAdminister: boolean }} state
+ * @param {{ clusterId: string | undefined, mayAdminister: boolean, hasQuorum: boolean }} state
  */
 export const showDialog = (state) => {
-  at("dialog-offer").toggleAttribute("disabled", !state.mayAdminister)
+  const isOffered = state.mayAdminister && (state.hasQuorum || current?.needsNoQuorum === true)
+  at("dialog-offer").toggleAttribute("disabled", !isOffered)
   if (state.clusterId === clusterId) return
   clusterId = state.clusterId
   current = undefined

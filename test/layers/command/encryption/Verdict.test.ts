@@ -2,15 +2,19 @@
 import { expect, it } from "@effect/vitest"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
+import { ConnectionLost } from "../../../../src/domain/api/Errors.ts"
 import * as RpcClientSocket from "../../../../src/layers/client/RpcClientSocket.ts"
 import * as UiEncryption from "../../../../src/layers/http/UiEncryption.ts"
 import { Audit } from "../../../../src/services/cleanup/Audit.ts"
 import * as Process from "../../../support/ProcessSealog.ts"
 import { servedNode, serving } from "../../../support/ServedNode.ts"
 
-const resultOnPage = Effect.fnUntraced(function* (client: RpcClientSocket.Client) {
+const resultOnPage = Effect.fnUntraced(function* (
+  client: RpcClientSocket.Client,
+  kind: UiEncryption.Kind = "encryption"
+) {
   const runs: Array<UiEncryption.Run> = []
-  yield* UiEncryption.run(client, "encryption", (run) => runs.push(run))
+  yield* UiEncryption.run(client, kind, (run) => runs.push(run))
   return runs.at(-1)?.result
 })
 
@@ -49,4 +53,31 @@ it.live("the web page does not report a clean store if the audit fails", () =>
     const result = yield* resultOnPage({ ...client, clusterAudit: Effect.die("no audit") })
     expect(result).toMatchObject({ isClean: false, notes: expect.arrayContaining(["no audit"]) })
   })
+)
+
+it.live("the web page says where its own last audit found plaintext, and where it found none", () =>
+  Effect.gen(function* () {
+    const { address, endpoint } = yield* servedNode
+    const client = yield* RpcClientSocket.connect(endpoint)
+    const { nodeName } = yield* client.status
+    const verdict = Effect.map(resultOnPage(client, "audit"), (result) => result?.text)
+    // An empty store holds no plaintext, but its next write would be plaintext.
+    expect(yield* verdict).toMatch(/^This page's last audit could not prove/)
+    yield* Process.succeed("kv", "put", "k", "v", "--endpoint", address)
+    expect(yield* verdict).toBe(`This page's last audit found plaintext on ${nodeName}.`)
+    yield* resultOnPage(client)
+    expect(yield* verdict).toBe(`This page's last audit found no plaintext on ${nodeName}.`)
+  })
+)
+
+it.live.each(["audit", "encryption"] as const)(
+  "the web page speaks of no write if a lost connection interrupts the audit of its %s",
+  (kind) =>
+    Effect.gen(function* () {
+      const client = yield* RpcClientSocket.connect((yield* servedNode).endpoint)
+      const clusterAudit = Effect.fail(new ConnectionLost({ endpoint: "n1:1", cause: "closed" }))
+      const notes = (yield* resultOnPage({ ...client, clusterAudit }, kind))?.notes.join()
+      expect(notes).toContain("the connection to n1:1 ended")
+      expect(notes).not.toContain("write")
+    })
 )
