@@ -246,8 +246,8 @@ layer(Crashed.layer, { excludeTestServices: true })(
         const { directory, nodeName } = node
         const { sidecar } = yield* StoppedDirectory.replicatedState(directory)
         const ids = sidecar.keys.map(({ id }) => id).join(", ")
-        // The cluster was founded in term 1, and its only leader had term 2.
-        const at = { index: sidecar.keys[0]!.createdIndex, term: 2 as Term }
+        // The founding entries, which have term 1, create the data keys.
+        const at = { index: sidecar.keys[0]!.createdIndex, term: 1 as Term }
         // Simulate a state that was lost before its first flush. The node recreates it from the log.
         yield* Effect.promise(() => rm(environments(directory).state, { recursive: true }))
         const otherKek = join(yield* Process.temporaryDirectory, "kek")
