@@ -10,6 +10,7 @@ import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import type { KeyPurpose } from "../../domain/encryption/DataKey.ts"
 import { RotationOutcomeUnknown } from "../../domain/encryption/Errors.ts"
+import * as ZeroSlot from "../../domain/encryption/ZeroSlot.ts"
 import type { QuiescenceBarrier } from "../../services/cutover/QuiescenceBarrier.ts"
 import { EncryptionAdmin } from "../../services/encryption/EncryptionAdmin.ts"
 import type { MemberConnection } from "../../services/front/MemberConnection.ts"
@@ -35,7 +36,11 @@ const make = Effect.gen(function* () {
       withStatuses(admin.enableStorageEnvelope)
     ),
     rewrite: leader("Rewrite", undefined, admin.rewrite),
-    addSlot: (slot) => leader("SlotAdd", { slot }, admin.addSlot(slot)),
+    addSlot: (slot) =>
+      Effect.andThen(
+        Effect.fromResult(ZeroSlot.check(slot)),
+        leader("SlotAdd", { slot }, admin.addSlot(slot))
+      ),
     removeSlots: (names) =>
       leader("SlotsRemove", { names }, withStatuses(admin.removeSlots(names))),
     rotateDek: Effect.fnUntraced(function* ({ purpose, ...options }) {

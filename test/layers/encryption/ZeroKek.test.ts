@@ -3,11 +3,14 @@ import { writeFileSync } from "node:fs"
 import { join } from "node:path"
 import { describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
+import * as Exit from "effect/Exit"
 import * as Layer from "effect/Layer"
 import * as Logger from "effect/Logger"
 import * as Redacted from "effect/Redacted"
+import * as Scope from "effect/Scope"
 import * as Stream from "effect/Stream"
 import { changeKek, SealogClient } from "../../../src/client.ts"
+import * as Level from "../../../src/domain/level/Level.ts"
 import {
   EncryptionAdmin,
   KekProvider,
@@ -22,11 +25,16 @@ import {
   runProcedure,
   Sealog
 } from "../../../src/index.ts"
+import * as EncryptionAdminFront from "../../../src/layers/front/EncryptionAdminFront.ts"
 import * as Recovery from "../../../src/layers/operations/Recovery.ts"
 import { Keystore } from "../../../src/services/encryption/Keystore.ts"
+import { AppliedState } from "../../../src/services/engine/AppliedState.ts"
+import { MemberConnection } from "../../../src/services/front/MemberConnection.ts"
 import { MemoryDatabase, SharedLog, SharedLogMemory, SharedNode } from "../../../src/shared.ts"
 import * as CommandInProcess from "../../support/CommandInProcess.ts"
 import { LogLines } from "../../support/LogLines.ts"
+import { memoryNode } from "../../support/MemoryNode.ts"
+import { enableStorage, ready } from "../../support/NodeCalls.ts"
 import { temporaryDirectory } from "../../support/ProcessSealog.ts"
 import { servedNodeAt } from "../../support/ServedNode.ts"
 
@@ -210,59 +218,70 @@ it.live(
     })
 )
 
-describe.each([
-  ["zeros", 0, true],
-  ["real", 9, false]
-])("a new KEK that is %s", (_, byte, warns) => {
-  const kekOf = () => new KeyEncryptionKey(Buffer.alloc(32, byte))
-  const saysZeros = (text) => /slot next is all zeros/.test(text)
-  const hasWarned = ({ warnings }) => warnings.some(({ message }) => saysZeros(message))
-  const logged = (lines) => Effect.provide(Logger.layer([lines.logger]))
-  const addSlot = EncryptionAdmin.use((admin) =>
-    admin.addSlot({ name: "next", kind: "node", publicKey: kekOf().slotKey })
-  )
-  // The node cannot load the new KEK, so a change stops after it has added the slot.
+describe("a new slot for a KEK of zeros", () => {
+  const kekOf = () => new KeyEncryptionKey(Buffer.alloc(32))
+  const slot = { name: "next", kind: "node", publicKey: kekOf().slotKey } as const
+  const slotRefusal = { _tag: "SlotRefused", message: expect.stringContaining("all zeros") }
+  const addSlot = EncryptionAdmin.use((admin) => admin.addSlot(slot))
   const change = (procedure) =>
-    Effect.flip(runProcedure(Stream.suspend(() => procedure({ name: "next", kek: kekOf() }))))
-  const served = Effect.gen(function* () {
-    const { address, node } = yield* servedNodeAt({})
-    yield* Effect.provide(
-      EncryptionAdmin.use((admin) => admin.enableStorageEnvelope),
-      node
-    )
-    return address
-  })
+    runProcedure(Stream.suspend(() => procedure({ name: "next", kek: kekOf() })))
 
-  it.live.each(["slot add", "rotate-kek"])(`\`%s\` warns: ${warns}`, (command) =>
+  it.live.each([
+    ["addSlot", addSlot],
+    ["changeKek", change(NodeProcedures.changeKek)]
+  ])("is refused by %s of an embedded node, and zeros do not open the store", ([_, call]) =>
+    Effect.gen(function* () {
+      const directory = yield* temporaryDirectory
+      expect(yield* onNode(directory, real, true)(Effect.flip(call))).toMatchObject(slotRefusal)
+      expect((yield* Effect.flip(onNode(directory, zeros)(Effect.void)))._tag).toBe("KekMismatch")
+    })
+  )
+
+  it.live("is refused by the leader before it raises the level", () =>
+    Effect.gen(function* () {
+      yield* Effect.andThen(ready, enableStorage)
+      expect(yield* Effect.flip(addSlot)).toMatchObject(slotRefusal)
+      expect((yield* AppliedState).members.level).toBeLessThan(Level.kekSlots)
+    }).pipe(Effect.provide(memoryNode({ disk: new MemoryDisk(), level: Level.first })))
+  )
+
+  it.live("is refused by a member that would forward it", () =>
+    Effect.gen(function* () {
+      const accepting = Layer.effect(
+        EncryptionAdmin,
+        Effect.map(EncryptionAdmin, (admin) => ({ ...admin, addSlot: () => Effect.die("asked") }))
+      )
+      const front = Layer.provide(EncryptionAdminFront.layer, [
+        accepting,
+        Layer.mock(MemberConnection, {})
+      ])
+      expect(yield* Effect.provide(Effect.flip(addSlot), front)).toMatchObject(slotRefusal)
+    }).pipe(Effect.provide(memoryNode({ disk: new MemoryDisk() })))
+  )
+
+  // A leader of 2.0.0 would accept the slot. In these tests no node answers, so only the caller can refuse.
+  const nowhere = Effect.map(temporaryDirectory, (folder) => join(folder, "SOCKET"))
+
+  it.live.each(["slot add", "rotate-kek"])("is refused by `%s` itself", (command) =>
     Effect.gen(function* () {
       const file = join(yield* temporaryDirectory, "kek")
-      writeFileSync(file, Buffer.alloc(32, byte), { mode: 0o600 })
-      const flags = ["--kek-file", file, "--endpoint", yield* served]
+      writeFileSync(file, Buffer.alloc(32), { mode: 0o600 })
+      const flags = ["--kek-file", file, "--endpoint", yield* nowhere]
       const line = ["encryption", ...command.split(" "), "next", ...flags]
-      expect(saysZeros((yield* CommandInProcess.run(line)).stderr)).toBe(warns)
+      expect((yield* CommandInProcess.run(line)).stderr).toMatch(/all zeros.*SlotRefused/)
     })
   )
 
   it.live.each([
     ["addSlot", addSlot],
     ["changeKek", change(changeKek)]
-  ])(`%s of a client warns in the program's log: ${warns}`, ([_, call]) =>
+  ])("is refused by %s of a client itself", ([_, call]) =>
     Effect.gen(function* () {
-      const lines = new LogLines()
-      const client = SealogClient.layer({ endpoints: [yield* served] })
-      yield* call.pipe(Effect.provide(client), logged(lines))
-      expect(hasWarned(lines)).toBe(warns)
-    })
-  )
-
-  it.live.each([
-    ["addSlot", addSlot],
-    ["changeKek", change(NodeProcedures.changeKek)]
-  ])(`%s of an embedded node warns in the leader's log: ${warns}`, ([_, call]) =>
-    Effect.gen(function* () {
-      const lines = new LogLines()
-      yield* call.pipe(onNode(yield* temporaryDirectory, real, true), logged(lines))
-      expect(hasWarned(lines)).toBe(warns)
+      const life = yield* Scope.fork(yield* Effect.scope)
+      const { address } = yield* Scope.provide(servedNodeAt({}), life)
+      const client = yield* Layer.build(SealogClient.layer({ endpoints: [address] }))
+      yield* Scope.close(life, Exit.void)
+      expect(yield* Effect.provide(Effect.flip(call), client)).toMatchObject(slotRefusal)
     })
   )
 })

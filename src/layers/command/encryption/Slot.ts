@@ -119,7 +119,7 @@ const fingerprintText = (fingerprint: string | undefined): string =>
 
 const loadNewKek = (flags: KekSource.KekFlags, name: string) =>
   Effect.tap(KekSource.load(flags), ({ slotKey: publicKey }) =>
-    Warnings.print(ZeroSlot.warningsOf({ name, publicKey }))
+    Effect.fromResult(ZeroSlot.check({ name, publicKey }))
   )
 
 const addSlot = Effect.fnUntraced(function* (client: Client, slot: KeySlot) {
