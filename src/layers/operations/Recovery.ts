@@ -57,6 +57,7 @@ import * as StateEnvironmentLmdb from "../storage/StateEnvironmentLmdb.ts"
 import * as ProgressMeter from "./ProgressMeter.ts"
 import * as Rescue from "./Rescue.ts"
 import * as SalvagedSnapshot from "./SalvagedSnapshot.ts"
+import * as SnapshotReading from "./SnapshotReading.ts"
 import * as SnapshotRestore from "./SnapshotRestore.ts"
 
 export interface Options {
@@ -144,7 +145,7 @@ export const recover = Effect.fnUntraced(function* (options: Options) {
   const missing = { missingFrom: Position.after(position.index), missingTo: survivor.lastIndex }
   const incomplete = new RecoveryIncomplete({ directory: into, nodeName, ...missing, cause })
   return { ...restoration, incomplete }
-})
+}, SnapshotReading.withOneKekLoad)
 
 export interface Restoration extends SnapshotRestore.Restored {
   readonly survivor: Survivor

@@ -24,6 +24,7 @@ import {
   type TableRow
 } from "../../domain/snapshot/SnapshotStream.ts"
 import { KekProvider } from "../../services/encryption/KekProvider.ts"
+import * as KekSourceCheck from "../encryption/KekSourceCheck.ts"
 import * as PathText from "../runtime/PathText.ts"
 import * as InputFile from "./InputFile.ts"
 import * as SystemReason from "./SystemReason.ts"
@@ -142,14 +143,20 @@ export const opened = (path: string) =>
 export const openSource = (source: InputFile.Source) =>
   Effect.mapError(InputFile.openSource(source), unreadable(String(source)))
 
-/** Lets `work` load the KEK only once, because its source may ask for a password each time. */
+/**
+ * Lets `work` load the KEK only once, because its source may ask for a password each time. Only the check
+ * before a store's first data keys asks the source again.
+ */
 export const withOneKekLoad = <A, E, R>(
   work: Effect.Effect<A, E, R>
 ): Effect.Effect<A, E, R | KekProvider> =>
   Effect.gen(function* () {
     const provider = yield* KekProvider
     const load = yield* Effect.cached(provider.load)
-    return yield* Effect.provideService(work, KekProvider, { source: provider.source, load })
+    return yield* work.pipe(
+      Effect.provideService(KekProvider, { ...provider, load }),
+      Effect.provideService(KekSourceCheck.FreshLoad, provider.load)
+    )
   })
 
 /** Passes every row to `rows`, then returns the origin, and the log position that the snapshot covers. */

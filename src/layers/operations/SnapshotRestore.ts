@@ -218,7 +218,7 @@ export const restore = Effect.fnUntraced(function* (
   return yield* NewDataDirectory.fill(options.directory, ({ draft }) =>
     restoreDraft({ ...options, directory: draft }, report)
   )
-})
+}, SnapshotReading.withOneKekLoad)
 
 /** Restores into the draft of a `NewDataDirectory`. */
 export const restoreDraft = (options: Options, report: Report = ignoreEvents) =>

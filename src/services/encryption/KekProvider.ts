@@ -30,7 +30,7 @@ export class KekProvider extends Context.Service<
      */
     readonly isFixed?: boolean
     /**
-     * Loads the KEK. The node calls this at start-up, and later only before a plaintext store is encrypted,
+     * Loads the KEK. The node calls this at start-up, and later only before a store's first data keys,
      * during a change of the cluster's KEKs, or when it joins a cluster whose KEKs have changed.
      * Returns `undefined` if the node has no KEK. Such a node can work only with unencrypted data.
      */

@@ -196,7 +196,7 @@ export class Keystore extends Context.Service<
       readonly beside?: Uint8Array
       /**
        * True if a durable store is about to get its first data keys. The default keystore then refuses a KEK
-       * of zeros, and a KEK that is no longer in its file.
+       * of zeros, a KEK that is no longer in its file, and a source that now gives another KEK.
        */
       readonly isFirst?: boolean
     }) => Effect.Effect<NewKey, KekUnavailable>
