@@ -1,16 +1,17 @@
 /**
  * The steps for replacing a member whose data directory is unusable. Error messages quote these steps.
  *
- * The order of the steps matters. The member's name cannot be reused until the member is removed. The old
- * data directory must be emptied, because its data still lists the node as a member. The node can be added
- * again only after it has asked to join.
+ * The order of the steps matters. `member replace` refuses a member that runs. The old data directory must be
+ * emptied, because its data still lists the node as a member, but only once the cluster no longer needs its
+ * vote. Between machines, a node can join only with an invitation.
  *
  * Proof: `test/layers/command/encryption/Phases.test.ts`, `test/e2e/RemovedMember.test.ts`.
  */
 
+const join = "empty its data directory, and start it with the printed --join flag"
+
 /** The steps for a node that is no longer a member. */
-export const steps =
-  "stop it, empty its data directory, start it with --join, then add it as a new member with `member add`"
+export const steps = `stop it, run \`sealog member invite\` at a member, ${join}`
 
 /** The steps for a node that is still a member. */
-export const stepsOfMember = `remove it with \`member remove\`, and only if that succeeds, ${steps}`
+export const stepsOfMember = `stop it, and run \`sealog member replace NAME\` at another member. Only if that succeeds, ${join}`

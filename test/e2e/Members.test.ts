@@ -121,7 +121,7 @@ describe("the commands `member`, `leader` and `status`", () => {
         yield* Effect.promise(() => rm(place.directory, { recursive: true }))
         const wiped = yield* (yield* cluster.join(place)).end
         assert.strictEqual(wiped.code, 1)
-        assert.match(wiped.stderr, /^sealog: .*run `member remove` for the old member/m)
+        assert.match(wiped.stderr, /^sealog: .*run `sealog member replace NAME`/m)
         const newcomer = { nodeName: third, address: Endpoint.parse(place.peer)!, learner: false }
         const refusal = yield* Effect.flip(client.addMember(newcomer))
         assert.strictEqual(refusal._tag, "MemberNameTaken")

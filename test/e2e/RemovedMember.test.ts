@@ -38,7 +38,7 @@ describe("a member that was removed", () => {
       assert.strictEqual(elsewhere.stdout, "v\n", elsewhere.stderr)
 
       const wayBack =
-        /was removed from the cluster; stop it.*empty its data directory, start it with --join/
+        /was removed from the cluster; stop it.*member invite.*empty its data directory.*--join/
       yield* cluster.end(gone, "SIGTERM")
       yield* cluster.restart(gone)
       yield* cluster.said(gone, wayBack)

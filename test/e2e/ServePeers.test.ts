@@ -203,7 +203,7 @@ describe("nodes that found a cluster with --bootstrap", () => {
         const wiped = yield* startAt(two, bootstrapFlags(all))
         const ended = yield* wiped.end
         assert.strictEqual(ended.code, 1)
-        expect(ended.stderr).toMatch(/^sealog: .*member remove.*--join.*member add.*$/m)
+        expect(ended.stderr).toMatch(/^sealog: .*member replace.*member invite.*--join.*$/m)
       })
   )
 
@@ -222,7 +222,7 @@ describe("nodes that found a cluster with --bootstrap", () => {
         const ended = yield* again.end
         assert.strictEqual(ended.code, 1)
         expect(ended.stdout).toBe("")
-        expect(ended.stderr).toMatch(/^sealog: .*member remove.*--join.*member add.*$/m)
+        expect(ended.stderr).toMatch(/^sealog: .*member replace.*member invite.*--join.*$/m)
       })
   )
 

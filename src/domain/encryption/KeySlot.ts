@@ -51,6 +51,12 @@ export const countMax = 8
  */
 export const firstName = "kek"
 
+/** A slot as messages name it. */
+export type Label = Pick<KeySlot, "kind" | "name">
+
+export const textOf = (slots: ReadonlyArray<Label>): string =>
+  slots.map(({ kind, name }) => (kind === "node" ? name : `${name} (recovery key)`)).join(", ")
+
 /**
  * The DER prefix of a private key:
  * `SEQUENCE { version 0, AlgorithmIdentifier X25519, OCTET STRING { OCTET STRING seed } }`.

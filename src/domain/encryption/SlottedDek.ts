@@ -77,6 +77,12 @@ export function seal({ isExposed, slots }: Slotted, dek: DataKey): Buffer {
 export const read = (wrapped: Uint8Array): Slotted | undefined =>
   wrapped[0] === version ? Result.getOrUndefined(decode(wrapped)) : undefined
 
+/** Returns the slots whose KEKs open a wrapped data key. A key without slots opens with the first KEK. */
+export const labelsOf = (wrapped: Uint8Array): ReadonlyArray<KeySlot.Label> =>
+  wrapped[0] === version
+    ? (read(wrapped)?.slots ?? []).map(({ kind, name }) => ({ name, kind }))
+    : [{ name: KeySlot.firstName, kind: "node" }]
+
 /** Decrypts a data key with the KEK. Accepts both formats: with slots, and wrapped directly under one KEK. */
 export function unwrap(
   opening: { readonly kek: KeyEncryptionKey; readonly identity: DataKeyIdentity },

@@ -51,9 +51,10 @@ export class MemberNameTaken extends ReadableError.WithSchema<MemberNameTaken>()
 ) {
   override get message() {
     const { difference, memberId, nodeName } = this
+    const replace = ShellCommand.withName("sealog member replace", nodeName)
     return difference === "incarnation"
-      ? `the name ${nodeName} belongs to member ${memberId}, and the joining node does not have that member's data directory (was it wiped?). Run \`${ShellCommand.withName("member remove", nodeName)}\` first, start the node again with --join, then add it as a new member`
-      : `the name ${nodeName} belongs to member ${memberId}, whose address is not the one that you passed. Pass the member's address, or replace the member: run \`${ShellCommand.withName("member remove", nodeName)}\`, start the node with --join on an empty data directory, then add it`
+      ? `the name ${nodeName} belongs to member ${memberId}, and the joining node does not have that member's data directory (was it wiped?). Run \`${replace}\`, and start the node again with the printed --join flag`
+      : `the name ${nodeName} belongs to member ${memberId}, whose address is not the one that you passed. Pass the member's address, or replace the member: stop it, run \`${replace}\`, and start the node on an empty data directory with the printed --join flag`
   }
 }
 

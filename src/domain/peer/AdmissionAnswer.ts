@@ -28,10 +28,11 @@ export const refusals = {
   otherBootstrapList:
     "its --bootstrap list is different; give every node the same list, in the same order",
   nameTaken:
-    "its name belongs to a member whose data directory it does not have; if that directory is lost, run `member remove` for the old member, start the new node with --join, then run `member add`",
+    "its name belongs to a member whose data directory it does not have; if that directory is lost, run `sealog member replace NAME` at another member. To add a further node, choose another name, and run `sealog member invite`. Either command prints a --join flag: start the node with it, and without --bootstrap",
   directoryCopied:
     "its data directory is a copy of another node's; start it with an empty data directory",
-  foundedWithout: "the cluster was founded without it; start it with --join, then run `member add`",
+  foundedWithout:
+    "the cluster was founded without it; run `sealog member invite` at a member, and start the node with the printed --join flag instead of --bootstrap",
   invitationUnknown:
     "its invitation has been used, is older than an hour, or was issued before the inviting node last started; create a new one: sealog member invite"
 } as const

@@ -107,7 +107,7 @@ export class AdmissionRefused extends ReadableError.WithSchema<AdmissionRefused>
 
 const listSentences = {
   tooMany:
-    "a new cluster can start with at most 7 nodes; list fewer nodes, and add the others later with `member add`",
+    "a new cluster can start with at most 7 nodes; list fewer nodes, and add the others later with `sealog member invite`",
   portZero: "other nodes cannot connect to an address without a port; specify the port",
   nameTwice: "each node needs a unique name; fix the list",
   addressTwice: "each node needs a unique address; fix the list",

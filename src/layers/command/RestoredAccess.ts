@@ -4,6 +4,7 @@
  *
  * Proof: `test/layers/command/RestoredAccess.test.ts`.
  */
+import * as KeySlot from "../../domain/encryption/KeySlot.ts"
 import type { Restored } from "../operations/SnapshotRestore.ts"
 
 /** Returns the fields for the command's JSON. */
@@ -26,8 +27,7 @@ const encryptionText = ({ isEncrypted }: Restored): string =>
 
 function slotsText({ slots = [] }: Restored): string {
   if (slots.length === 0) return ""
-  const names = slots.map(({ kind, name }) => (kind === "node" ? name : `${name} (recovery key)`))
-  return `\nthe KEKs of these slots open the new cluster: ${names.join(", ")}. If a KEK was removed after these data were saved, it is back; remove it again with \`sealog encryption slot remove\` or \`rotate-kek\``
+  return `\nthe KEKs of these slots open the new cluster: ${KeySlot.textOf(slots)}. If a KEK was removed after these data were saved, it is back; remove it again with \`sealog encryption slot remove\` or \`rotate-kek\``
 }
 
 function clientsText({ clients = [], isClosed }: Restored): string {

@@ -10,6 +10,7 @@ import * as ReplicatedState from "../../domain/apply/ReplicatedState.ts"
 import type { KeyEncryptionKey } from "../../domain/encryption/DataKey.ts"
 import { EncryptionNotBootstrapped, KekMismatch } from "../../domain/encryption/Errors.ts"
 import type { WrappedKey } from "../../domain/encryption/SidecarState.ts"
+import * as SlottedDek from "../../domain/encryption/SlottedDek.ts"
 import * as ReadableError from "../../domain/ReadableError.ts"
 import { DataDirectoryFailure, EncryptionStateMissing } from "../../domain/state/Errors.ts"
 import { KekProvider } from "../../services/encryption/KekProvider.ts"
@@ -48,9 +49,9 @@ const openKeys = Effect.fnUntraced(function* (
 ) {
   if (keys.length === 0) return yield* new EncryptionNotBootstrapped({})
   const keyIds = HeldKeks.unwrapAll([kek], keys).mismatched
-  if (keyIds.length > 0)
-    return yield* new KekMismatch({ keyIds, opening: { kind: "directory", path } })
-  return keys.length
+  if (keyIds.length === 0) return keys.length
+  const slots = SlottedDek.labelsOf(keys[0]!.wrapped)
+  return yield* new KekMismatch({ keyIds, opening: { kind: "directory", path }, slots })
 })
 
 /**

@@ -209,7 +209,12 @@ const keyOf = Effect.fnUntraced(function* (
   const identity = { id: slot.keyId, purpose: "storage", clusterId } as const
   const key = SlottedDek.unwrap({ kek, identity }, slot.wrapped)
   if (Result.isSuccess(key)) return key.success
-  return yield* new KekMismatch({ keyIds: [slot.keyId], opening: { kind: "snapshot", path } })
+  const slots = SlottedDek.labelsOf(slot.wrapped)
+  return yield* new KekMismatch({
+    keyIds: [slot.keyId],
+    opening: { kind: "snapshot", path },
+    slots
+  })
 })
 
 /**

@@ -8,6 +8,7 @@ import * as Result from "effect/Result"
 import type { Reading } from "../../domain/apply/SealedValueStore.ts"
 import type { DataKey } from "../../domain/encryption/DataKey.ts"
 import { KekMismatch } from "../../domain/encryption/Errors.ts"
+import * as SlottedDek from "../../domain/encryption/SlottedDek.ts"
 import type { GroupId, KeyId } from "../../domain/Ids.ts"
 import { invariant } from "../../domain/Invariant.ts"
 import * as RowCheck from "../../domain/integrity/RowCheck.ts"
@@ -146,8 +147,15 @@ export const keysOf = Effect.fnUntraced(function* (path: string, snapshot: Snaps
   const kek = yield* Effect.flatMap(KekProvider, ({ load }) => load)
   if (kek === undefined) return yield* new SnapshotReading.SnapshotKeyMissing()
   const { mismatched, unwrapped } = HeldKeks.unwrapAll([kek], wrapped)
-  if (mismatched[0] !== undefined)
-    return yield* new KekMismatch({ keyIds: [mismatched[0]], opening: { kind: "snapshot", path } })
+  const closed = wrapped.find(({ id }) => id === mismatched[0])
+  if (closed !== undefined) {
+    const slots = SlottedDek.labelsOf(closed.wrapped)
+    return yield* new KekMismatch({
+      keyIds: [closed.id],
+      opening: { kind: "snapshot", path },
+      slots
+    })
+  }
   for (const key of unwrapped) dataKeys.set(key.id, key)
   return { dataKeys, state }
 })

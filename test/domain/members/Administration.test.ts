@@ -104,7 +104,7 @@ describe("adding a member", () => {
     const wiped = newcomer(2, introduced(2, { incarnation: incarnation(99) }))
     const rejection = refusal(Administration.add(facts(voters(1, 2)), wiped))
     expect(rejection).toMatch(
-      /^MemberNameTaken: .*wiped.*`member remove n2` first, start .* --join, then add it/
+      /^MemberNameTaken: .*wiped.*`sealog member replace n2`, and start .* --join/
     )
   })
 

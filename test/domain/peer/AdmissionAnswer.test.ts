@@ -70,6 +70,13 @@ describe("the answer to a node's request for admission", () => {
     expect(texts.filter((text) => !reference.includes(text))).toEqual([])
   })
 
+  it("advises an invitation, because `member add` works only on one machine", () => {
+    const { foundedWithout, nameTaken } = AdmissionAnswer.refusals
+    expect(nameTaken).toContain("sealog member replace")
+    expect(foundedWithout).toContain("sealog member invite")
+    expect(Object.values(AdmissionAnswer.refusals).join()).not.toContain("member add")
+  })
+
   it("fails to decode with unknownVersion for a later version, and with unknownTag for an invalid tag", () => {
     expect(AdmissionAnswer.decode(hex("5345414c4f4741 03 01"))).toMatchObject({
       failure: { reason: "unknownVersion" }

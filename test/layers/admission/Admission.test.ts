@@ -161,7 +161,7 @@ describe("founding a cluster from a bootstrap list", () => {
         const two = yield* start(2, bootstrapping(2, list))
         const refusal = yield* Effect.flip(two.admitted)
         expect(refusal.message).toMatch(
-          /does not admit this node: .*member remove.*--join.*member add/
+          /does not admit this node: .*member replace.*member invite.*--join/
         )
       })
   )
@@ -171,7 +171,7 @@ describe("founding a cluster from a bootstrap list", () => {
       const list = listOf(yield* keptPorts(3))
       yield* listening(list[2]!.address.port, () => ({ _tag: "Refused", reason: "nameTaken" }))
       const one = yield* start(1, bootstrapping(1, list))
-      expect((yield* Effect.flip(one.admitted)).message).toMatch(/member remove/)
+      expect((yield* Effect.flip(one.admitted)).message).toMatch(/member replace/)
     })
   )
 

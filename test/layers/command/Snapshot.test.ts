@@ -42,7 +42,7 @@ describe("`snapshot verify` of a file that the given KEK cannot decrypt", () => 
         changed[60]! ^= 1
         writeFileSync(at("changed"), changed)
         const sentenceOf = (path: string) =>
-          `sealog: the KEK cannot decrypt the snapshot ${path}: either the KEK is wrong, or the file was changed. Pass the KEK that the snapshot was saved with, or use another copy of the file. With the original KEK, \`sealog snapshot rewrap\` can make a copy that the current KEKs can decrypt (KekMismatch)\n`
+          `sealog: the KEK cannot decrypt the snapshot ${path}: either the KEK is wrong, or the file was changed. The KEKs of these slots open it: kek. Pass the KEK that the snapshot was saved with, or use another copy of the file. With the original KEK, \`sealog snapshot rewrap\` can make a copy that the current KEKs can decrypt (KekMismatch)\n`
         for (const [file, kek] of [
           ["saved", "other"],
           ["changed", "kek"]
@@ -67,6 +67,27 @@ describe("`snapshot verify` of a file that the given KEK cannot decrypt", () => 
       })
   )
 })
+
+it.live("`snapshot inspect` and a wrong KEK name the slots that open a backup", () =>
+  Effect.gen(function* () {
+    const { address } = yield* servedNode
+    const ask = (...line: ReadonlyArray<string>) => Process.succeed(...line, "--endpoint", address)
+    yield* ask("encryption", "enable-storage-envelope")
+    const first = yield* savedAt(address)
+    yield* ask("encryption", "slot", "add", "paper", "--recovery")
+    const at = yield* savedAt(address)
+    const inspect = (file: string, ...flags: ReadonlyArray<string>) =>
+      run(["snapshot", "inspect", file, ...flags])
+    expect(Process.json(yield* inspect(first("saved"), "--json")).slots).toEqual(["kek"])
+    expect(Process.json(yield* inspect(at("saved"), "--json")).slots).toEqual(["kek", "paper"])
+    const slots = "these slots open it: kek, paper (recovery key)"
+    expect((yield* inspect(at("saved"))).stdout).toContain(slots)
+    for (const line of [["verify"], ["restore", "--name", "n1", "--data-dir", at("new")]]) {
+      const refused = yield* run(["snapshot", ...line, at("saved"), "--kek-file", at("other")])
+      expect(refused.stderr).toContain(slots)
+    }
+  })
+)
 
 describe("`snapshot rewrap` of a plaintext snapshot file", () => {
   it.live("fails, and says that the file is not encrypted and so has no KEK to replace", () =>
