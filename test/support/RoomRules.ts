@@ -48,7 +48,7 @@ export const rooms: Readonly<Record<string, ReadonlyArray<string>>> = {
     "front",
     "database-log"
   ],
-  operations: ["socket", "storage", "client", "procedures", "encryption", "node"],
+  operations: ["storage", "client", "procedures", "encryption", "node"],
   "in-process": ["wire", "client", "procedures", "encryption", "node", "operations"],
   http: ["locks", "socket", "client", "procedures", "encryption"],
   command: [

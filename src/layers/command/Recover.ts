@@ -33,18 +33,32 @@ export const command = Command.make(
       Flag.withMetavar("DIRECTORY"),
       Flag.withDescription("Directory to create for the new cluster")
     ),
+    workDirectory: Flags.optionalText(
+      "work-dir",
+      "DIRECTORY",
+      "Directory for the temporary copy of the survivor's files; needed only if the command asks for it"
+    ),
     ...KekSource.flags,
     beginInPlaintext: Flags.beginInPlaintext,
     keepsAccess: Snapshot.keepsAccess,
     skipsDamaged: SkipDamaged.flag
   },
-  Effect.fnUntraced(function* ({ directory, into, keepsAccess, skipsDamaged, ...flags }) {
+  Effect.fnUntraced(function* ({
+    directory,
+    into,
+    keepsAccess,
+    skipsDamaged,
+    workDirectory,
+    ...flags
+  }) {
     yield* ConfigFile.requireComplete(flags)
     const { recover } = yield* Effect.promise(() => import("../operations/Recovery.ts"))
     const { warningsOf } = yield* Effect.promise(() => import("../operations/SnapshotRestore.ts"))
     const beginSealed = !flags.beginInPlaintext
     const result = yield* Effect.provide(
-      Progress.metered(recover({ directory, into, keepsAccess, skipsDamaged, beginSealed })),
+      Progress.metered(
+        recover({ directory, into, keepsAccess, skipsDamaged, beginSealed, workDirectory })
+      ),
       yield* KekSource.layerOf(flags)
     )
     const {

@@ -10,9 +10,8 @@
  * Proof: `test/e2e/Recover.test.ts`, `test/security/RecoverHalted.test.ts`.
  */
 
-import { constants } from "node:fs"
 import { cp } from "node:fs/promises"
-import { basename, dirname, resolve } from "node:path"
+import { dirname, resolve } from "node:path"
 import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
@@ -42,33 +41,22 @@ import { StateStore } from "../../services/storage/StateStore.ts"
 import * as KeystoreLive from "../encryption/KeystoreLive.ts"
 import * as CsprngNode from "../node/CsprngNode.ts"
 import * as Node from "../node/Node.ts"
-import * as StoppedNode from "../node/StoppedNode.ts"
-import * as PathAccess from "../runtime/PathAccess.ts"
 import { attempt } from "../runtime/SynchronousFailure.ts"
-import * as LocalSocket from "../socket/LocalSocket.ts"
-import * as Ballast from "../storage/Ballast.ts"
 import * as CrashProbe from "../storage/CrashProbe.ts"
 import * as DataDirectoryLock from "../storage/DataDirectoryLock.ts"
 import * as LmdbFile from "../storage/LmdbFile.ts"
 import * as LmdbHeader from "../storage/LmdbHeader.ts"
 import * as LogEnvironmentLmdb from "../storage/LogEnvironmentLmdb.ts"
 import * as NewDataDirectory from "../storage/NewDataDirectory.ts"
-import * as StateEnvironmentLmdb from "../storage/StateEnvironmentLmdb.ts"
 import * as ProgressMeter from "./ProgressMeter.ts"
 import * as Rescue from "./Rescue.ts"
 import * as SalvagedSnapshot from "./SalvagedSnapshot.ts"
 import * as SnapshotReading from "./SnapshotReading.ts"
 import * as SnapshotRestore from "./SnapshotRestore.ts"
+import * as WorkingCopy from "./WorkingCopy.ts"
 
-export interface Options {
-  /** The data directory of the surviving member. */
-  readonly directory: string
-  readonly into: string
+export interface Options extends WorkingCopy.Options {
   readonly keepsAccess: boolean
-  /** Leaves out damaged keys instead of failing, and lists them in `lost`. Default: false. */
-  readonly skipsDamaged?: boolean | undefined
-  /** As in a restore: unless this is false, a KEK encrypts the new store. */
-  readonly beginSealed?: boolean | undefined
 }
 
 /** The state of the survivor's log. */
@@ -109,8 +97,6 @@ export class RecoveryIncomplete extends ReadableError.Tagged("RecoveryIncomplete
   }
 }
 
-const notCopied = [Ballast.fileName, LocalSocket.fileName, "LOCK", "lost+found"]
-
 /** The survivor's state is damaged, so nothing was created. */
 export class SurvivorDamaged extends ReadableError.Tagged("SurvivorDamaged")<{
   readonly directory: string
@@ -128,8 +114,8 @@ export class SurvivorDamaged extends ReadableError.Tagged("SurvivorDamaged")<{
 
 export const recover = Effect.fnUntraced(function* (options: Options) {
   const { directory, into, skipsDamaged = false } = options
-  const build = Effect.fnUntraced(function* ({ draft, scratch: copy }: NewDataDirectory.Places) {
-    yield* copyDirectory(directory, copy)
+  const build = Effect.fnUntraced(function* ({ draft, scratch }: NewDataDirectory.Places) {
+    const copy = yield* WorkingCopy.make(options, scratch)
     const drafting = { ...options, into: draft }
     return yield* Effect.gen(function* () {
       const creating = ProgressMeter.during(`creating a new cluster from the data of ${directory}`)
@@ -364,39 +350,6 @@ export const replay = Effect.gen(function* () {
 
 /** Turns off the logging of the temporary node, because its log lines are of no use to the operator. */
 const silently = Effect.provideService(References.MinimumLogLevel, "None")
-
-/**
- * Copies the survivor's data directory. Holds that directory's lock meanwhile, so that no node can open it.
- */
-const copyDirectory = Effect.fnUntraced(function* (directory: string, copy: string) {
-  const toFailure = (cause: unknown) =>
-    new DataDirectoryFailure({ directory, operation: "copy", cause })
-  const hasData = yield* Effect.try({
-    try: () =>
-      StoppedNode.hasLog(directory) ||
-      (!PathAccess.isHidden(`${directory}/.`) && StateEnvironmentLmdb.isThere(directory)),
-    catch: toFailure
-  })
-  if (!hasData) return yield* StoppedNode.absenceIn(directory)
-  const copying = Effect.tryPromise({
-    try: () =>
-      cp(directory, copy, {
-        recursive: true,
-        // Through a copied link, the replay would write to the original.
-        dereference: true,
-        mode: constants.COPYFILE_FICLONE,
-        // A hidden file must fail the copy. Otherwise the recovery would take it for lost.
-        filter: (path) => !notCopied.includes(basename(path)) && PathAccess.mayExist(path)
-      }),
-    catch: toFailure
-  })
-  // `cp` cannot be cancelled. Wait for it even after an interruption, so that the cleanup does not remove the
-  // copy while it is still being written.
-  yield* Effect.uninterruptible(copying).pipe(
-    Effect.provide(DataDirectoryLock.layer({ directory })),
-    ProgressMeter.during(`copying ${directory}`)
-  )
-})
 
 const survivorOfLog = Effect.gen(function* () {
   const log = yield* RaftLogStore
