@@ -43,13 +43,6 @@ const declaredIn = memoize(
 
 export const declares = (member: Shape, name: string): boolean => declaredIn(member).has(name)
 
-/** Structs with the same names of fields, and the same tags, have the same signature. */
-export const signatureOf: (member: Shape) => string = memoize((member) =>
-  [...declaredIn(member)]
-    .map(([name, type]) => `${String(name)}=${type._tag === "Literal" ? type.literal : ""}`)
-    .join()
-)
-
 /** Returns the first member that declares every field that another member does, or else the first member. */
 export function memberFor(shape: Shape, json: Fields): Shape {
   const members = membersFor(shape, json)

@@ -15,6 +15,7 @@ import * as Schema from "effect/Schema"
 import * as SchemaAST from "effect/SchemaAST"
 import type { Malformed } from "../../domain/bytes/Errors.ts"
 import { typeOf } from "../decorators/OptionArguments.ts"
+import * as CopyMark from "./CopyMark.ts"
 import * as CopyTrace from "./CopyTrace.ts"
 import * as JsonShape from "./JsonShape.ts"
 import type { Replacement } from "./KvModify.ts"
@@ -121,7 +122,8 @@ export function make<A>(schema: SchemaBytes.StorableSchema<A>, format: string): 
     if (UnknownFields.needsTrace(stored, next)) {
       const twin = yield* Effect.fromResult(fromText(text))
       const end = CopyTrace.begin(storedOf(twin))
-      const again = yield* Effect.exit(Effect.suspend(() => change(twin)))
+      const values = [...stored, ...next].map(({ value }) => value)
+      const again = yield* CopyMark.keptBy(values, Effect.exit(Effect.suspend(() => change(twin))))
       trace = end(next, Exit.isSuccess(again) ? objectsOf(again.value) : undefined)
     }
     const merged = yield* Effect.fromResult(UnknownFields.merge(stored, next, { areNew, trace }))

@@ -2,6 +2,7 @@
  * Lists the objects of a record. Each has the form that the program sees, its JSON, and its unknown fields.
  * Proof: `test/layers/program/UnknownFields.test.ts`.
  */
+import * as HashMap from "effect/HashMap"
 import * as Option from "effect/Option"
 import * as Predicate from "effect/Predicate"
 import * as Redacted from "effect/Redacted"
@@ -20,8 +21,6 @@ interface Place {
   /** As in `Malformed`, such as `$.lines[2]`. The keys of a `Schema.Record` are data, and appear as `*`. */
   readonly path: string
   readonly isElement: boolean
-  /** The object is an instance of a class, or lies within one. */
-  readonly isConstructed: boolean
 }
 
 /** An object that is not an array. */
@@ -41,7 +40,7 @@ export interface RecordObject extends Place {
  * its elements. The unknown fields come from `text`, the stored record.
  */
 export function of(shape: Shape, record: Encoded, text?: string): ReadonlyArray<RecordObject> {
-  const top = { field: "", path: "$", isElement: false, isConstructed: false }
+  const top = { field: "", path: "$", isElement: false }
   const objects: Array<RecordObject> = [
     { ...top, value: undefined, json: {}, shape, isStored: false, unknown: [], children: [] }
   ]
@@ -56,13 +55,11 @@ export function of(shape: Shape, record: Encoded, text?: string): ReadonlyArray<
     const exact = isStored ? (stored.exact as Fields) : {}
     const oldMember = JsonShape.memberFor(stored?.shape ?? shape, old)
     const oldShapeOf = (name: string) => JsonShape.fieldOf(oldMember, old, name)
-    const isInstance = !isArray && hasFields(value) && isOfClass(value)
-    const isConstructed = at.isConstructed || isInstance
     let holder = parent
     if (!isArray) {
       const unknown = Object.entries(exact).filter(([name]) => oldShapeOf(name) === undefined)
       const own = hasFields(value) ? value : undefined
-      holder = { ...at, isConstructed, value: own, json, shape, isStored, unknown, children: [] }
+      holder = { ...at, value: own, json, shape, isStored, unknown, children: [] }
       objects.push(holder)
       parent.children.push(holder)
     }
@@ -71,10 +68,11 @@ export function of(shape: Shape, record: Encoded, text?: string): ReadonlyArray<
     const oldNames = isArray && stored ? storedIndexesOf(json, old, oldMember) : undefined
     for (const name of Object.keys(json)) {
       if (!hasFields(json[name])) continue
-      const key = value instanceof Map ? JSON.stringify(json[name][0]) : ""
+      const key =
+        value instanceof Map || HashMap.isHashMap(value) ? JSON.stringify(json[name][0]) : ""
       const step = isArray ? `[${name}]` : JsonShape.declares(member, name) ? `.${name}` : ".*"
       const field = isArray ? at.field + key : name
-      const place = { field, path: at.path + step, isElement: isArray, isConstructed }
+      const place = { field, path: at.path + step, isElement: isArray }
       const oldName = oldNames === undefined ? name : oldNames.get(name)
       const oldShape = oldName !== undefined && Object.hasOwn(old, oldName) && oldShapeOf(oldName)
       const below = oldShape
@@ -97,10 +95,6 @@ const parseExactly = (text: string): unknown =>
     typeof value === "number" ? rawJSON(context!.source) : value
   )
 const { rawJSON } = JSON as unknown as { readonly rawJSON: (text: string) => unknown }
-
-/** An object from another realm has another `Object.prototype`. */
-const isOfClass = (value: Fields): boolean =>
-  !Option.isOption(value) && Object.getPrototypeOf(Object.getPrototypeOf(value) ?? value) !== null
 
 /** Removes the wrappers that the JSON lacks. */
 function contentOf({ json, value }: Encoded): unknown {

@@ -3,13 +3,16 @@ import { isDeepStrictEqual } from "node:util"
 import { describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Equal from "effect/Equal"
+import * as Fiber from "effect/Fiber"
 import * as Hash from "effect/Hash"
+import * as Latch from "effect/Latch"
 import * as Option from "effect/Option"
 import * as Redacted from "effect/Redacted"
 import * as Schema from "effect/Schema"
 import * as SchemaGetter from "effect/SchemaGetter"
 import { FieldOwnerUnclear, Kv, KvValues } from "../../../src/index.ts"
 import * as RecordBytes from "../../../src/layers/program/RecordBytes.ts"
+import { start } from "../../support/Fibers.ts"
 import { quietNode } from "../../support/QuietNode.ts"
 import { seedCount } from "../../support/SeedCount.ts"
 import { seededNumbers } from "../../support/SeededNumbers.ts"
@@ -253,12 +256,6 @@ describe("in an array", () => {
     structuredClone(items.slice(1))
   )
   check(
-    "a clone of one of two identical elements keeps the fields",
-    Items,
-    [[a, a], [a]],
-    (items) => structuredClone(items.slice(1))
-  )
-  check(
     "an element takes its fields to another array",
     Schema.Struct({ open: Items, done: Items }),
     [
@@ -455,6 +452,12 @@ describe("through the constructor of a class", () => {
     (old) => User.make({ ...old, items: old.items.map(more).reverse() })
   )
   check(
+    "a copy keeps its fields through two constructors",
+    User,
+    [user, { ...user, items: [stored("a", 3), stored("b", 3)] }],
+    (old) => [1, 2].reduce((last) => new User({ ...last, items: last.items.map(more) }), old)
+  )
+  check(
     "a struct and a copy take their fields to another array",
     User,
     [user, { ...user, items: [], spare: [stored("b", 2), a] }],
@@ -471,17 +474,55 @@ describe("through the constructor of a class", () => {
     Hash.hash(old.email) === Hash.hash(email) ? old : withEmail(old)
   )
   refuses(
-    "a new instance if the copy may have gone elsewhere",
+    "a new instance after the old one was printed",
     User,
-    [user, "$.email"],
+    [user, "$.email", withNew],
+    (old) => (`${old.email}` === "" ? old : withEmail(old))
+  )
+  check(
+    "a copy in another class takes the fields, and the new instance in its place gets none",
+    User,
+    [user, { ...withNew, past: [{ address: "old", at: 1, x: true }] }],
     (old) => new User({ ...old, email, past: [new Retired({ ...old.email, at: 1 })] })
   )
-  refuses(
-    "copies that two fields pair in different ways",
+  check(
+    "copies that swap their values keep their own fields",
     User,
-    [{ ...user, items: [a, stored("b", 2)] }, "$.items[0]"],
+    [
+      { ...user, items: [a, { ...stored("a", 2), x: "b" }] },
+      { ...user, items: [stored("a", 2), { ...a, x: "b" }] }
+    ],
     (old) =>
       new User({ ...old, items: old.items.map((each) => ({ ...each, count: 3 - each.count })) })
+  )
+  refuses(
+    "a new element after a copy was thrown away",
+    User,
+    [{ ...user, items: [a] }, "$.items[0]", { ...user, items: [item("d")] }],
+    (old) => new User({ ...old, items: [...old.items.map(more).slice(1), item("d")] })
+  )
+
+  it.effect("changes that overlap, fail or are interrupted leave the class as it was", () =>
+    Effect.gen(function* () {
+      const base = Object.getPrototypeOf(User)
+      const { modify } = RecordBytes.make(User, "user")
+      const stop = Latch.makeUnsafe(false)
+      const changeUntil = (secondRun: Effect.Effect<void, string>) => {
+        const runs = [Effect.void, secondRun]
+        const change = (old: User) =>
+          Effect.andThen(runs.shift()!, User.makeEffect({ ...old, items: old.items.map(more) }))
+        return start(
+          modify({ key: "a", bytes: Buffer.from(JSON.stringify(user)) }, change, {
+            newObjects: false
+          })
+        )
+      }
+      const [first, second] = [yield* changeUntil(Effect.never), yield* changeUntil(stop.await)]
+      yield* Fiber.await(yield* changeUntil(Effect.fail("second run")))
+      yield* Effect.andThen(Fiber.interrupt(first), stop.open)
+      expect(JSON.parse(`${(yield* Fiber.join(second)).bytes}`).items).toEqual([a, b].map(more))
+      expect(Object.getPrototypeOf(User)).toBe(base)
+    })
   )
 })
 
@@ -525,6 +566,54 @@ check(
     { open: [], done: [{ id: 1, item: item("b"), x: 1 }] }
   ],
   () => ({ open: [], done: [{ id: 1, item: item("b") }] })
+)
+
+check(
+  "an equal `id` under another schema is another object",
+  Schema.Struct({
+    admins: Schema.Array(Schema.Struct({ id: Schema.Int, name: Schema.String })),
+    tags: Schema.Array(Schema.Struct({ id: Schema.Int, name: Schema.String }))
+  }),
+  [
+    { admins: [{ id: 1, name: "ada", x: 1 }], tags: [] },
+    { admins: [], tags: [{ id: 1, name: "red" }] }
+  ],
+  () => ({ admins: [], tags: [{ id: 1, name: "red" }] })
+)
+
+const member = { id: 1, item: item("a") }
+check(
+  "a copy with another `id` inherits nothing beside its source",
+  Members,
+  [
+    [{ ...member, x: 1 }],
+    [
+      { ...member, x: 1 },
+      { ...member, id: 2 }
+    ]
+  ],
+  (members) => [...members, { ...members[0]!, id: 2 }]
+)
+
+check(
+  "a copy with another `id` keeps the fields if it replaces its source",
+  Members,
+  [[{ ...member, x: 1 }], [{ ...member, id: 2, x: 1 }]],
+  (members) => members.map((each) => ({ ...each, id: 2 }))
+)
+
+refuses(
+  "a new element in a clone, in which the unchanged elements keep their fields",
+  Schema.Struct({ team: Schema.Struct({ items: Schema.Array(Item) }) }),
+  [{ team: { items: [a, b] } }, "$.team.items[0]", { team: { items: [b, item("c")] } }],
+  () => ({ team: { items: [item("b"), item("c")] } })
+)
+
+refuses(
+  "a copy that two renamed fields hide",
+  Schema.Struct({ home: Item, work: Item }).pipe(Schema.encodeKeys({ home: "h", work: "w" })),
+  [{ h: a, w: b }, "$.h"],
+  ({ home, work }) => ({ home: more(home), work })
 )
 
 check(
@@ -615,8 +704,6 @@ describe("a random change stores what a program that knows every field would sto
 
   it("on plain structs", () => expect(refusedOf(Board, (board) => board)).toEqual([]))
 
-  it("through a constructor, or stores nothing if equal numbers confuse the copies", () => {
-    const refused = refusedOf(BoardClass, (board) => new BoardClass(board))
-    expect(refused.length).toBeLessThan(seeds.length / 8)
-  })
+  it("through a constructor", () =>
+    expect(refusedOf(BoardClass, (board) => new BoardClass(board))).toEqual([]))
 })
