@@ -249,7 +249,8 @@ it.live.each([
   ({ files, savedCount }) =>
     Effect.gen(function* () {
       const directory = `${(yield* setUp(false)).directory}-young`
-      const node = yield* Process.serve(optionsOf(folder, directory))
+      const launch = NodeProcess.inPlaintext
+      const node = yield* Process.serve({ ...optionsOf(folder, directory), launch })
       for (const words of [["history"], ["put", "a", "the first value"], ["put", "b", "2"]])
         yield* Process.succeed("kv", ...words, "--endpoint", node.address)
       yield* Process.stop(node, "SIGTERM")
