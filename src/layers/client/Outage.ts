@@ -22,7 +22,7 @@ export class Outage<F extends Failure> {
   private readonly millis: number
   private servedAt = Number.NEGATIVE_INFINITY
   private transferredAt = Number.NEGATIVE_INFINITY
-  /** Whether an attempt has failed since the last service. */
+  /** Whether an attempt of a call has failed since the last service. */
   private hasFailed = false
   private refusal: { readonly failure: F; readonly at: number } | undefined
 
@@ -37,9 +37,9 @@ export class Outage<F extends Failure> {
       answer instanceof Uint8Array ||
       !FailureMeaning.isTemporary(answer) ||
       FailureMeaning.isOfExpiry(answer)
-    if (!isServed) return this.noteRefusal(answer, now)
-    this.servedAt = now
-    this.hasFailed = false
+    this.hasFailed = !isServed
+    if (isServed) this.servedAt = now
+    else this.noteRefusal(answer, now)
   }
 
   /** Records that answers have to wait for a message that is still on the link. */
@@ -49,7 +49,6 @@ export class Outage<F extends Failure> {
 
   /** Records why the calls still wait. */
   noteRefusal(failure: F, at: number): void {
-    this.hasFailed = true
     if (FailureMeaning.of(failure).write === "none") this.refusal = { failure, at }
   }
 
