@@ -43,13 +43,13 @@ const request = <E>(refusal: E) => {
 describe("a request whose retry is late reports", () => {
   const late = new NotLeader({ leader: undefined, isLate: true, detail: "too busy" })
   const [held, lost] = [new CutoverInFlight({}), new LeaderLost({ leader: 1, cause: "cut" })]
-  /** Returns attempts that end with `first` after `millis`, and then with `late` at the deadline. */
-  const attempts = <E>(first: E, millis: number) => {
+  /** Returns attempts that end with `first` after `millis`, and then with `late` after `retryMillis`. */
+  const attempts = <E>(first: E, millis: number, retryMillis = timeoutMillis - millis) => {
     let count = 0
     return Effect.suspend(() =>
       count++ === 0
         ? Effect.as(Effect.sleep(millis), first as E | NotLeader)
-        : Effect.as(Effect.sleep(timeoutMillis - millis), late)
+        : Effect.as(Effect.sleep(retryMillis), late)
     )
   }
   const ended = Effect.fnUntraced(function* <A, E>(request: Effect.Effect<A, E>) {
@@ -61,13 +61,15 @@ describe("a request whose retry is late reports", () => {
 
   it.effect.each([
     { what: "the refusal that used its time", millis: 900, expected: held },
-    { what: "the lateness, if the retry used its time", millis: 100, expected: late }
-  ])("$what", ({ expected, millis }) =>
+    { what: "the lateness, if the retry used its time", millis: 100, expected: late },
+    { what: "the lateness, if most time remains", millis: 100, retryMillis: 0, expected: late },
+    { what: "the lateness, if some time remains", millis: 600, retryMillis: 0, expected: late }
+  ])("$what", ({ expected, millis, retryMillis }) =>
     Effect.gen(function* () {
       const { duringCutover, eachDuringCutover } = yield* RetryPolicies.make
-      const single = duringCutover(Effect.flip(attempts(held, millis)))
+      const single = duringCutover(Effect.flip(attempts(held, millis, retryMillis)))
       assert.strictEqual(yield* ended(Effect.flip(single)), expected)
-      const attempt = attempts(held, millis)
+      const attempt = attempts(held, millis, retryMillis)
       const frame = eachDuringCutover([1], () => Effect.map(attempt, (answer) => [answer]))
       assert.strictEqual((yield* ended(frame))[0], expected)
     }).pipe(Effect.provide(services))
@@ -76,8 +78,9 @@ describe("a request whose retry is late reports", () => {
   it.effect("an unknown outcome, if an attempt may have been applied", () =>
     Effect.gen(function* () {
       const { untilKnown } = yield* RetryPolicies.make
-      const errors = [lost, held, late]
-      const request = untilKnown(Effect.suspend(() => Effect.fail(errors.shift()!)))
+      const retries = Effect.flip(attempts(held, 900))
+      const errors: Array<Effect.Effect<never, unknown>> = [Effect.fail(lost)]
+      const request = untilKnown(Effect.suspend(() => errors.shift() ?? retries))
       assert.strictEqual(yield* ended(Effect.flip(request)), lost)
     }).pipe(Effect.provide(services))
   )
