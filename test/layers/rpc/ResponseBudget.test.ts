@@ -8,8 +8,10 @@ import * as PlainClient from "../../../scripts/processes/PlainClient.ts"
 import * as ChangeFrame from "../../../src/domain/api/ChangeFrame.ts"
 import type { Pin, Revision } from "../../../src/domain/Ids.ts"
 import * as Limits from "../../../src/domain/Limits.ts"
+import { ByteBudget, ConnectionBudget } from "../../../src/domain/shares/ByteBudget.ts"
 import * as NodeConfigLive from "../../../src/layers/node/NodeConfigLive.ts"
 import * as ResponseBudget from "../../../src/layers/rpc/ResponseBudget.ts"
+import { RequestRoom } from "../../../src/layers/runtime/RequestRoom.ts"
 import { KvStore } from "../../../src/services/requests/KvStore.ts"
 import { RequestCaller } from "../../../src/services/rpc/RequestCaller.ts"
 import { Telemetry } from "../../../src/services/telemetry/Telemetry.ts"
@@ -95,6 +97,38 @@ describe("while slow readers hold the memory that a range needs, the node", () =
         Effect.provide(Layer.provideMerge(ResponseBudget.layer, NodeConfigLive.layer())),
         Effect.provideService(Telemetry, { depths: {} } as never)
       )
+  )
+})
+
+describe("a frame of gets", () => {
+  const { mebibyte } = Limits
+  it.effect.each([
+    { freeBytes: 4 * mebibyte, valueBytes: 400_000, answerCount: 5 },
+    { freeBytes: mebibyte, valueBytes: 10, answerCount: 5 },
+    { freeBytes: mebibyte, valueBytes: 400_000, answerCount: 2 },
+    { freeBytes: mebibyte, valueBytes: mebibyte, answerCount: 1 }
+  ])(
+    "with $freeBytes free bytes answers $answerCount of 5 values of $valueBytes bytes without waiting",
+    ({ answerCount, freeBytes, valueBytes }) =>
+      Effect.gen(function* () {
+        const { at, leader } = yield* FrontedCluster.elected()
+        const store = yield* at(leader, KvStore)
+        const key = Buffer.from("k")
+        yield* FrontedCluster.inTime(store.put(key, new Uint8Array(valueBytes)))
+        const budget = new ByteBudget({ connection: 8 * mebibyte, node: 8 * mebibyte })
+        budget.takeNow(new ConnectionBudget(), 8 * mebibyte - freeBytes)
+        const room = new RequestRoom(budget, new ConnectionBudget())
+        const frame = yield* start(
+          store.together!.getAll(Array(5).fill(key), { room, stale: true })
+        )
+        yield* settled
+        assert.isFalse(budget.isExhausted)
+        const answers = yield* FrontedCluster.inTime(Fiber.join(frame))
+        assert.deepStrictEqual(
+          answers.map((answer) => answer instanceof Uint8Array),
+          answers.map((_, place) => place < answerCount)
+        )
+      })
   )
 })
 
