@@ -13,5 +13,8 @@ const join = "empty its data directory, and start it with the printed --join fla
 /** The steps for a node that is no longer a member. */
 export const steps = `stop it, run \`sealog member invite\` at a member, ${join}`
 
-/** The steps for a node that is still a member. */
+/** The steps for a member that still votes. In a cluster of two, stopping it first would lose the quorum. */
+export const stepsOfRunning = `remove it with \`sealog member remove NAME\`, and only if that succeeds, ${steps}`
+
+/** The steps for a member that no longer takes part. */
 export const stepsOfMember = `stop it, and run \`sealog member replace NAME\` at another member. Only if that succeeds, ${join}`

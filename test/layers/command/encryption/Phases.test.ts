@@ -16,6 +16,6 @@ it("one refusing member fails a dry run of the cutover", () => {
 
 it("a dry run lists the steps that replace a member with wrong keys, in their safe order", () => {
   expect(rehearse(capable, refusing).text).toMatch(
-    /^n2 .*stop it, and run `sealog member replace NAME`.* Only if that succeeds, empty .*--join/m
+    /^n2 .*`sealog member remove NAME`, and only if that succeeds, stop it.*member invite.* empty .*--join/m
   )
 })
