@@ -27,6 +27,7 @@ import * as KeystoreLive from "../../../src/layers/encryption/KeystoreLive.ts"
 import * as Recovery from "../../../src/layers/operations/Recovery.ts"
 import { Keystore } from "../../../src/services/encryption/Keystore.ts"
 import { MemoryDatabase, SharedLog, SharedLogMemory, SharedNode } from "../../../src/shared.ts"
+import { LogLines } from "../../support/LogLines.ts"
 import { csprng, kek } from "../../support/MemoryNode.ts"
 import { temporaryDirectory } from "../../support/ProcessSealog.ts"
 
@@ -158,11 +159,14 @@ describe("the first data key is drawn if the source", () => {
     Effect.gen(function* () {
       const hanging = yield* Deferred.make<void>()
       const later = Effect.andThen(Deferred.succeed(hanging, undefined), Effect.never)
-      const drawing = yield* Effect.forkChild(drawWith(sourceOf(later).layer))
+      const lines = new LogLines()
+      const draw = Effect.provide(drawWith(sourceOf(later).layer), Logger.layer([lines.logger]))
+      const drawing = yield* Effect.forkChild(draw)
       yield* Effect.raceFirst(Deferred.await(hanging), Fiber.await(drawing))
       expect(yield* Deferred.isDone(hanging)).toBe(true)
       yield* TestClock.adjust(SourceProbe.sourceMillisMax)
       expect(yield* Fiber.join(drawing)).toHaveProperty("keyId")
+      expect(lines.all).toMatchObject([{ message: expect.stringContaining("source again") }])
     })
   )
 
