@@ -50,7 +50,7 @@ export class WorkDirectoryNeeded extends ReadableError.Tagged("WorkDirectoryNeed
   readonly problem: string
 }> {
   override get message(): string {
-    return `cannot keep the recovery's temporary copy in ${this.path}: ${this.problem}. The copy may hold plaintext, which must not reach the disk of an encrypted store. Pass --work-dir with a directory on another disk or in memory, outside --data-dir and --into`
+    return `cannot keep the recovery's temporary copy in ${this.path}: ${this.problem}. The copy may hold plaintext, which must not reach the disk of an encrypted store. Files also count as plaintext if they are damaged, or if the KEK is wrong. Pass --work-dir with a directory on another disk or in memory, outside --data-dir and --into`
   }
 }
 
@@ -96,7 +96,8 @@ const chooseFolder = Effect.fnUntraced(function* (options: Options, scratch: str
   const name = `${basename(survivor)}.recover.unfinished`
   // A killed recovery may have left its copy here, even if this one needs no such place.
   const beside = join(dirname(survivor), name)
-  if (existsSync(beside)) yield* Effect.ignore(Effect.scoped(claim(beside)))
+  if (existsSync(beside) && !isWithin(target, beside))
+    yield* Effect.ignore(Effect.scoped(claim(beside)))
   if (workDirectory === undefined && !(yield* isTargetUnfit)) return undefined
 
   const path = workDirectory ?? dirname(survivor)
@@ -112,6 +113,8 @@ const chooseFolder = Effect.fnUntraced(function* (options: Options, scratch: str
   if (disk === targetDisk && (yield* isTargetUnfit))
     return yield* refuse(`it is on the disk of ${into}`)
   const folder = join(parent, name)
+  const inner = [survivor, target].find((other) => isWithin(other, folder))
+  if (inner !== undefined) return yield* refuse(`its folder ${name} holds ${inner}`)
   yield* Effect.mapError(claim(folder), ({ message }) => refuse(message))
   const problem = yield* attempt(() => problemOf(folder, options))
   return problem === undefined ? folder : yield* refuse(problem)
@@ -143,9 +146,11 @@ const claim = Effect.fnUntraced(function* (folder: string) {
       )
     )
   )
-  const copies = OwnFiles.namesIn(folder).filter((name) => name.startsWith("copy"))
+  const copies = OwnFiles.namesIn(folder).filter(isCopy)
   for (const name of copies) yield* Effect.mapError(LmdbRemoval.remove(join(folder, name)), failure)
 }, Effect.uninterruptible)
+
+const isCopy = (name: string): boolean => /^copy($|-)/.test(name)
 
 /** The name is predictable, so in a shared directory another user may have taken it. */
 function makeOwn(folder: string): void {
@@ -153,6 +158,10 @@ function makeOwn(folder: string): void {
   if (stats === undefined) OwnerOnly.makeDirectory(folder)
   else if (!stats.isDirectory() || stats.uid !== process.geteuid?.() || (stats.mode & 0o077) !== 0)
     throw new Error("it exists, and is not a private directory of this user")
+  const other = OwnFiles.namesIn(folder).find(
+    (name) => !isCopy(name) && !OwnFiles.fileNames.includes(name)
+  )
+  if (other !== undefined) throw new Error(`it holds ${other}, which no recovery has left`)
 }
 
 /** The room that a replay needs beyond its files, because a node stops before its disk is full. */
@@ -176,10 +185,11 @@ function problemOf(folder: string, options: Options): string | undefined {
 
 /** Other files, such as an export or a program's own, may be plaintext even beside an encrypted store. */
 function isNeeded(directory: string, path: string): boolean {
-  const [top = "", inner] = relative(directory, path).split(sep)
-  if (basename(path) === "lost+found" && top !== "") return false
-  if (top === "state") return inner === undefined || OwnFiles.isState(directory, inner)
-  return ["", "log", "NODE-KEY", "PEER-KEYS", OwnFiles.restoreName].includes(top)
+  const [top = "", ...below] = relative(directory, path).split(sep)
+  if (top === "state" && below.length > 0 && !OwnFiles.isState(directory, below.shift()!))
+    return false
+  if (top === "log" || top === "state") return below.every(OwnFiles.isOwn)
+  return below.length === 0 && ["", "NODE-KEY", "PEER-KEYS", OwnFiles.restoreName].includes(top)
 }
 
 /** `cp` cannot be cancelled, and must end before the cleanup removes the copy. */

@@ -26,7 +26,8 @@ export const namesIn = (path: string): ReadonlyArray<string> =>
 export const isUnfinished = (name: string): boolean =>
   /^(new|successor|opening|scan|staging|node-[^.]+)\.unfinished$/.test(name)
 
-const isOwn = (name: string): boolean => lmdbNames.includes(name) || isUnfinished(name)
+/** Whether an entry of an environment belongs to a node. */
+export const isOwn = (name: string): boolean => lmdbNames.includes(name) || isUnfinished(name)
 
 /** Whether a disk or a tool may have put the entry into an empty folder. A killed start leaves `PROBE`. */
 export const isIncidental = (name: string): boolean =>

@@ -1,7 +1,7 @@
 /** SPEC §16: a recovery that encrypts writes no plaintext to another file system. */
 import * as fs from "node:fs"
 import { tmpdir } from "node:os"
-import { join } from "node:path"
+import { dirname, join } from "node:path"
 import { expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
@@ -114,6 +114,25 @@ for (const beginSealed of [true, false]) {
       expect(fs.readdirSync(parent)).toEqual(["old"])
     }))
 }
+
+test("a folder of the copy's name is kept if it holds other files, or the survivor", (places) =>
+  Effect.gen(function* () {
+    const { directory, parent } = places
+    const folder = join(parent, copyName)
+    yield* on(directory)(put)
+    fs.mkdirSync(folder, { mode: 0o700 })
+    fs.writeFileSync(join(folder, "notes.txt"), "")
+    yield* recover(places, { into: join(parent, "new") })
+    expect((yield* Effect.flip(recover(places))).message).toContain("it holds notes.txt")
+    expect(fs.readdirSync(folder)).toEqual(["notes.txt"])
+
+    const inner = join(parent, "copy.recover.unfinished", "copy")
+    fs.mkdirSync(dirname(inner), { mode: 0o700 })
+    fs.renameSync(directory, inner)
+    const before = contentsOf(inner)
+    yield* Effect.flip(recover(places, { directory: inner, workDirectory: parent }))
+    expect(contentsOf(inner)).toEqual(before)
+  }))
 
 test("a failed recovery removes its copy", (places) =>
   Effect.gen(function* () {
@@ -231,7 +250,9 @@ test("the files of other programs in the survivor's directory are not copied", (
   Effect.gen(function* () {
     const { directory, parent } = places
     yield* on(directory)(put)
-    for (const folder of ["", "state"]) fs.writeFileSync(join(directory, folder, "export"), "")
+    const states = fs.readdirSync(join(directory, "state")).map((name) => join("state", name))
+    for (const folder of ["", "log", "state", ...states])
+      fs.writeFileSync(join(directory, folder, "export"), "")
     const into = join(parent, "new")
     const names: Array<string> = []
     const look = () => names.push(...fs.readdirSync(into, { recursive: true, encoding: "utf8" }))
