@@ -24,7 +24,7 @@ export class FieldOwnerUnclear extends ReadableError.WithSchema<FieldOwnerUnclea
   }
 ) {
   override get message() {
-    return `nothing was stored: the object at ${this.path} has fields that the schema does not know, and it is unclear whether the change has edited or replaced it. To keep those fields, copy the object with { ...object }, or give it an \`id\`, which also helps if the change compares objects, or passes them to \`structuredClone\` or a struct's \`make\`. To drop them, pass \`newObjects: true\`, or replace the whole record with \`put\``
+    return `nothing was stored: the object at ${this.path} has fields that the schema does not know, and it is unclear whether the change has edited or replaced it. To keep those fields, copy the object with { ...object }, or store such objects with an \`id\` in their schema, which also helps if the change compares objects, or passes them to \`structuredClone\` or a struct's \`make\`. To drop them, pass \`newObjects: true\`, or replace the whole record with \`put\``
   }
 }
 
