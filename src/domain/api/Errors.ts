@@ -38,13 +38,20 @@ export class EndpointUnreachable extends ReadableError.WithSchema<EndpointUnreac
   "EndpointUnreachable",
   { endpoint: Schema.String, cause: Schema.String }
 ) {
-  override get message() {
-    if (this.cause === closedClient) return `${closedClient}; open a new client for further calls`
-    if (this.cause === mayBeBehind) return mayBeBehindMessage(`the node at ${this.endpoint}`)
+  /** The finding and the advice that make up the message. */
+  get explanation(): Explanation.Explanation {
+    const whole = (finding: string) => ({ finding, advice: [] })
+    if (this.cause === closedClient)
+      return whole(`${closedClient}; open a new client for further calls`)
+    if (this.cause === mayBeBehind) return whole(mayBeBehindMessage(`the node at ${this.endpoint}`))
     if (this.cause === Compatibility.tooOld)
-      return `cannot use the node at ${this.endpoint}: ${this.cause}; ${Compatibility.advice}`
+      return whole(
+        `cannot use the node at ${this.endpoint}: ${this.cause}; ${Compatibility.advice}`
+      )
     if (this.cause === otherFingerprint) {
-      return `the cluster at ${this.endpoint} does not have the fingerprint in this access file. If the cluster key was renewed, copy the new fingerprint from \`sealog access list\` into the file. If the key was not renewed, the file belongs to another cluster`
+      return whole(
+        `the cluster at ${this.endpoint} does not have the fingerprint in this access file. If the cluster key was renewed, copy the new fingerprint from \`sealog access list\` into the file. If the key was not renewed, the file belongs to another cluster`
+      )
     }
     const isDenied = this.cause.includes("EACCES") && this.endpoint.includes("/")
     const advice = isDenied
@@ -53,7 +60,10 @@ export class EndpointUnreachable extends ReadableError.WithSchema<EndpointUnreac
     const upgrade = this.cause.includes(Compatibility.tooOld)
       ? `. Also, ${Compatibility.advice}`
       : ""
-    return `no node can be reached at ${this.endpoint} (${this.cause}); ${advice}${upgrade}`
+    return {
+      finding: `no node can be reached at ${this.endpoint} (${this.cause})`,
+      advice: [advice + upgrade]
+    }
   }
 }
 

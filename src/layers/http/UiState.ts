@@ -70,11 +70,13 @@ export function of(knowledge: Knowledge): State {
   const isOver = run?.result !== undefined && knowledge.progress?.isWorking === false
   const known = { ...knowledge, run, progress: isOver ? undefined : knowledge.progress }
   const buttons = buttonsOf(known)
-  const attention = attentionOf(known).map((each) =>
-    each.hasButton && buttons.includes("encrypt")
-      ? { ...each, do: `press ${encryptButton} below, or ${each.do}` }
+  const attention = attentionOf(known).map((each) => {
+    if (each.hasButton && buttons.includes("encrypt"))
+      return { ...each, do: `press ${encryptButton} below, or ${each.do}` }
+    return each.hasButton && !hasQuorum(view)
+      ? { ...each, do: "wait until a majority of the voters answers" }
       : each
-  )
+  })
   return {
     ...view,
     attention,

@@ -109,6 +109,13 @@ describe("the state of the web page", () => {
     }
   })
 
+  it("advises no command of the encryption without a majority", () => {
+    const plaintext = { isUrgent: false, what: "Plaintext", do: "run: enable", hasButton: true }
+    const nodes = [member("n1"), member("n2", { isReachable: false })]
+    const { attention } = pageOf({ ...viewAfter(0), nodes, attention: [plaintext] })
+    expect(attention).toMatchObject([{ do: "wait until a majority of the voters answers" }])
+  })
+
   it("names the button that follows a run, and only one that it offers", () => {
     const noteOf = (view: ClusterView, run: UiState.Run) =>
       pageOf(view, { run }).verdict?.notes.join()
