@@ -6,9 +6,13 @@
  * program's class and its base class. It changes no object that has no mark.
  * Proof: `test/layers/program/UnknownFields.test.ts`.
  */
+
+import * as Chunk from "effect/Chunk"
 import * as Effect from "effect/Effect"
+import * as HashMap from "effect/HashMap"
+import * as HashSet from "effect/HashSet"
 import * as Option from "effect/Option"
-import * as Predicate from "effect/Predicate"
+import * as Redacted from "effect/Redacted"
 import * as Schema from "effect/Schema"
 import { type Fields, hasFields } from "./JsonShape.ts"
 
@@ -23,6 +27,9 @@ interface Class {
 
 /** The name of the mark. `{ ...object }` copies it, and JSON leaves it out. */
 export const key: unique symbol = Symbol("origin")
+
+/** A mark is unique to one object and one trace. A call reports that a copy has lost it. */
+export type Mark = () => void
 
 /** Changes of different keys can trace a class at the same time. */
 const traceCounts = new WeakMap<Class, number>()
@@ -74,14 +81,34 @@ const keeperOf = (Base: Class): Class =>
     }
   }
 
-/** A constructor keeps the names of fields and the order of elements. */
+/** Gives each rebuilt object the mark of the one in its place, unless the constructor has moved anything. */
 function passOn<A>(input: unknown, made: A): A {
-  if (input === made || !hasFields(input) || !hasFields(made) || ArrayBuffer.isView(made))
-    return made
-  if (key in input) Reflect.set(made, key, input[key])
-  const partsOf = (value: Fields): Fields =>
-    Predicate.isIterable(value) ? { ...([...value] as object) } : value
-  const [given, parts] = [partsOf(input), partsOf(made)]
-  for (const name of Object.keys(parts)) passOn(given[name], parts[name])
+  const pairs: Array<readonly [mark: Mark, part: object]> = []
+  let isAlike = true
+  const visit = (given: unknown, part: unknown): void => {
+    // A missing field has got its default.
+    if (given === undefined || Object.is(given, part) || ArrayBuffer.isView(part)) return
+    if (!hasFields(given) || !hasFields(part)) {
+      isAlike = false
+      return
+    }
+    if (key in given) pairs.push([given[key] as Mark, part])
+    const givens = partsOf(given)
+    for (const [name, inner] of Object.entries(partsOf(part))) visit(givens[name], inner)
+  }
+  visit(input, made)
+  for (const [mark, part] of pairs) if (!isAlike || !Reflect.set(part, key, mark)) mark()
   return made
+}
+
+/** Other objects can be iterable too, and an `Option` or an error yields itself. */
+function partsOf(value: Fields): Fields {
+  if (Redacted.isRedacted(value)) return { value: Redacted.value(value) }
+  const isCollection =
+    value instanceof Map ||
+    value instanceof Set ||
+    Chunk.isChunk(value) ||
+    HashMap.isHashMap(value) ||
+    HashSet.isHashSet(value)
+  return isCollection ? { ...([...(value as Iterable<unknown>)] as object) } : value
 }

@@ -28,28 +28,33 @@ export const none: Trace = { copies: new Map(), disputed: [] }
  */
 export function begin(stored: Objects): (objects: Objects, twins: Objects | undefined) => Trace {
   const originals = new Map<object, number>()
+  const marks = new Map<unknown, number>()
+  const disputed: Array<number> = []
   const maybeCopied = new Set<number>()
   for (const [index, { isStored, value }] of stored.entries()) {
     // A default, or `Option.none()`, can be a shared constant.
     if (value === undefined || Option.isOption(value) || !isStored) continue
     originals.set(value, index)
+    const mark: CopyMark.Mark = () => void disputed.push(index)
+    marks.set(mark, index)
     const get = () => {
       maybeCopied.add(index)
-      return index
+      return mark
     }
-    Reflect.defineProperty(value, CopyMark.key, { get, configurable: true, enumerable: true })
+    // A frozen object takes no mark.
+    if (!Reflect.defineProperty(value, CopyMark.key, { get, configurable: true, enumerable: true }))
+      mark()
   }
   return (objects, twins) => {
     for (const value of originals.keys()) Reflect.deleteProperty(value, CopyMark.key)
     if (twins === undefined) return { ...none, disputed: [...originals.values()] }
     const copies = new Map<number, number>()
     const hasSameForm = objects.every(({ value }, at) => !value || twins[at]!.value)
-    const disputed = hasSameForm ? [] : [...maybeCopied]
+    if (!hasSameForm) for (const index of maybeCopied) disputed.push(index)
     const twinKeys = new Set(twins.map(leafKeyOf))
     for (const [at, object] of objects.entries()) {
       const twin = twins[at]!.value
-      const origin =
-        twin && (originals.get(twin) ?? (Reflect.get(twin, CopyMark.key) as number | undefined))
+      const origin = twin && (originals.get(twin) ?? marks.get(Reflect.get(twin, CopyMark.key)))
       if (origin === undefined || twin === undefined) continue
       const before = stored[origin]!.value!
       const agrees = (name: string) =>

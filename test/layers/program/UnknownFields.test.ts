@@ -502,6 +502,55 @@ describe("through the constructor of a class", () => {
     (old) => new User({ ...old, items: [...old.items.map(more).slice(1), item("d")] })
   )
 
+  class Account extends Schema.Class<Account>("Account")({
+    maybe: Schema.OptionFromNullOr(Item),
+    secret: Schema.Redacted(Item)
+  }) {}
+  check(
+    "copies within an option and a secret keep their fields",
+    Account,
+    [
+      { maybe: a, secret: b },
+      { maybe: more(a), secret: more(b) }
+    ],
+    ({ maybe, secret }) =>
+      new Account({
+        maybe: Option.map(maybe, more),
+        secret: Redacted.make(more(Redacted.value(secret)))
+      })
+  )
+
+  class Ranking extends Schema.Class<Ranking>("Ranking")({ items: Schema.Array(Item) }) {
+    constructor({ items }: { readonly items: ReadonlyArray<Item> }) {
+      super({ items: items.toSorted((one, other) => one.count - other.count) })
+    }
+  }
+  const reranked = ({ items }: Ranking) => ({
+    items: items.map((each, at) => ({ ...each, count: 5 - at }))
+  })
+  check(
+    "a constructor that sorts moves the fields too",
+    Ranking,
+    [{ items: [a, b] }, { items: [stored("b", 4), stored("a", 5)] }],
+    (old) => new Ranking(reranked(old))
+  )
+  refuses(
+    "copies that `make` has rebuilt before a constructor sorts them",
+    Ranking,
+    [{ items: [a, b] }, "$.items[0]"],
+    (old) => Ranking.make(reranked(old))
+  )
+
+  class Frozen extends Schema.Class<Frozen>("Frozen")(Item.fields) {
+    constructor(fields: Item) {
+      super(fields)
+      Object.freeze(this)
+    }
+  }
+  refuses("a copy of a frozen instance", Schema.Array(Frozen), [[a], "$[0]"], ([old]) => [
+    new Frozen(more(old!))
+  ])
+
   it.effect("changes that overlap, fail or are interrupted leave the class as it was", () =>
     Effect.gen(function* () {
       const base = Object.getPrototypeOf(User)
@@ -525,6 +574,21 @@ describe("through the constructor of a class", () => {
     })
   )
 })
+
+it.effect("a copy that an earlier change has kept is new to a later change", () =>
+  Effect.gen(function* () {
+    let copy: Item | undefined
+    yield* textAfter(Schema.Array(Item), JSON.stringify([a]), ([old]) => {
+      copy = more(old!)
+      return [copy]
+    })
+    const text = yield* textAfter(Schema.Array(Item), JSON.stringify([b]), (items) => [
+      ...items,
+      copy!
+    ])
+    expect(JSON.parse(text)).toEqual([b, item("a", 2)])
+  }).pipe(Effect.provide(quietNode()))
+)
 
 describe("a change that the marks of copies mislead", () => {
   const Items = Schema.Array(Item)
