@@ -17,6 +17,12 @@ import { LogLines } from "./LogLines.ts"
 
 const nextTurn = (): Promise<void> => new Promise((resolve) => setImmediate(resolve))
 
+/**
+ * The async ids of LMDB's running commits and syncs, which Node does not list among its active resources.
+ * lmdb-js names a commit `write`. A sync has the default name of an addon's worker, `generic`.
+ */
+const lmdbJobs = new Set<number>()
+
 /** A folder for KEK files. Its files can stop answering, as on a network mount. Mutable. */
 export class KekMount {
   readonly folder: string
@@ -74,9 +80,11 @@ export const make = Effect.gen(function* () {
   const lines = new LogLines()
   const counts = { clockTimers: 0, fileCalls: 0 }
   const hook = createHook({
-    init: (_id, type) => {
+    init: (id, type) => {
       if (/^FSREQ|^FILEHANDLECLOSEREQ/.test(type)) counts.fileCalls += 1
-    }
+      if (type === "write" || type === "generic") lmdbJobs.add(id)
+    },
+    destroy: (id) => lmdbJobs.delete(id)
   })
   const sleep: Clock.Clock["sleep"] = (duration) =>
     Effect.suspend(() => {
@@ -112,16 +120,21 @@ export const make = Effect.gen(function* () {
   }
 })
 
-/** Returns once no file call has been running for a few turns of the event loop. */
+/**
+ * Returns once no file call and no job of LMDB has been running for a few turns of the event loop. The end of
+ * a commit sets timers, so the speed of the disk must not decide in which second a commit ends.
+ */
 async function filesSettled(): Promise<void> {
   for (let idleTurns = 0; idleTurns < 5; idleTurns++) {
     await nextTurn()
-    if (process.getActiveResourcesInfo().some((type) => /^FSReq|^CloseReq/.test(type)))
-      idleTurns = 0
+    const hasFileCall = process
+      .getActiveResourcesInfo()
+      .some((type) => /^FSReq|^CloseReq/.test(type))
+    if (hasFileCall || lmdbJobs.size > 0) idleTurns = 0
   }
 }
 
-/** Fires the real timers of that many seconds. Every file that answers does so within the same second. */
+/** Fires the real timers of that many seconds. Commits and the files that answer take no time. */
 export const passSeconds = (seconds: number): Effect.Effect<void> =>
   Effect.promise(async () => {
     await filesSettled()
