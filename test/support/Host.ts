@@ -12,6 +12,7 @@ import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Logger from "effect/Logger"
+import * as TestClock from "effect/testing/TestClock"
 import * as TemporaryDirectory from "../../scripts/processes/TemporaryDirectory.ts"
 import { LogLines } from "./LogLines.ts"
 
@@ -143,6 +144,17 @@ export const passSeconds = (seconds: number): Effect.Effect<void> =>
       await filesSettled()
     }
   })
+
+/**
+ * Advances the test clock, and waits for the disk after each second. In a single jump, hours would pass
+ * during one commit, so its proposal would time out and be retried. Real timers stand still.
+ */
+export const passClockMinutes = Effect.fnUntraced(function* (minutes: number) {
+  for (let second = 0; second < 60 * minutes; second++) {
+    yield* TestClock.adjust(1_000)
+    yield* Effect.promise(filesSettled)
+  }
+})
 
 /** The real timers that are set, and the descriptors that are open. */
 export const held = (): { readonly timers: number; readonly descriptors: number } => ({

@@ -8,7 +8,6 @@ import * as Exit from "effect/Exit"
 import * as Layer from "effect/Layer"
 import * as Scope from "effect/Scope"
 import * as Stream from "effect/Stream"
-import * as TestClock from "effect/testing/TestClock"
 import { keptPorts } from "../../../scripts/processes/KeptPort.ts"
 import * as TemporaryDirectory from "../../../scripts/processes/TemporaryDirectory.ts"
 import type { SessionId } from "../../../src/domain/log/Request.ts"
@@ -170,7 +169,7 @@ describe.each(kinds)("$kind", (kind) => {
       yield* open(host, host.mount.write("kek"))
       const { minutes, timers } = kind.released
       yield* Host.passSeconds(1)
-      const { clockTimers, kekReads } = yield* host.costOf(TestClock.adjust(minutes * 60_000))
+      const { clockTimers, kekReads } = yield* host.costOf(Host.passClockMinutes(minutes))
       expect(clockTimers).toBeLessThanOrEqual(2 * timers)
       expect(kekReads).toBe(0)
     })
