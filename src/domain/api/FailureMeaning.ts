@@ -159,7 +159,7 @@ export function of(failure: { readonly _tag: string }): Meaning {
 export const isOfExpiry = (failure: unknown): boolean =>
   failure instanceof LeaderNotReady && failure.expiry !== undefined
 
-/** Whether the write waited in a node for its whole time-out, and was not proposed. */
+/** Whether the node was too slow for the call, and has not proposed it. */
 export const isLate = (failure: unknown): boolean =>
   failure instanceof NotLeader && failure.isLate === true
 

@@ -6,6 +6,7 @@
  * balancer. A node gets no grace period if its peers reject its connections. Proof: `Readiness.test.ts`.
  */
 import * as Schema from "effect/Schema"
+import * as DiskWait from "./DiskWait.ts"
 import type { Halt } from "./Halt.ts"
 
 /** The reason why this node is not ready to serve requests. */
@@ -23,6 +24,8 @@ export interface Standing {
   readonly isRemoved: boolean
   /** True if a leader knew of entries that this node had acknowledged, and no longer has. */
   readonly isRolledBack?: boolean
+  /** The disk for which the node waits while the other members go on. */
+  readonly hungDisk?: DiskWait.Disk | undefined
   /** True if the node has not applied any entry of the cluster's log yet. */
   readonly isEmpty: boolean
   /** How long the node has been without a leader. The value is 0 while a leader is known. */
@@ -55,7 +58,8 @@ export function unready(standing: Standing): Unready | undefined {
   }
   // Earlier releases cannot decode a new reason. This one is true too: the node follows no leader.
   if (standing.isRolledBack === true) return { reason: "NoLeader", detail: rolledBack }
-  const { databaseWaitMillis = 0 } = standing
+  const { databaseWaitMillis = 0, hungDisk } = standing
+  if (hungDisk !== undefined) return { reason: "NoLeader", detail: DiskWait.detailOf(hungDisk) }
   if (databaseWaitMillis >= databaseWaitMillisMax) {
     const detail = `the database has not confirmed a commit for ${Math.floor(databaseWaitMillis / 1_000)} s`
     return { reason: "NoLeader", detail }

@@ -202,7 +202,8 @@ const make = Effect.fnUntraced(function* ({ groupId, movable }: Options) {
       return Result.succeed(yield* switchToDatabase(log))
     })
     const outcome = yield* engine.betweenRounds(
-      movable.betweenCommits(Effect.provideContext(finishMove, context))
+      movable.betweenCommits(Effect.provideContext(finishMove, context)),
+      "database"
     )
     return yield* Effect.fromResult(outcome)
   }).pipe(

@@ -13,12 +13,14 @@ import * as Command from "../../domain/encryption/Command.ts"
 import { CutoverInFlight } from "../../domain/encryption/Errors.ts"
 import * as SidecarState from "../../domain/encryption/SidecarState.ts"
 import { AppendGuard } from "../../domain/engine/AppendGuard.ts"
+import { DiskWait } from "../../domain/engine/DiskWait.ts"
+import { ElectionPatience } from "../../domain/engine/ElectionPatience.ts"
 import { EntryTimelines } from "../../domain/engine/EntryTimelines.ts"
 import {
   LeaderNotReady,
   MembershipChangeRefused,
   NodeStopped,
-  type NotLeader,
+  NotLeader,
   TooManyProposals,
   TransferFailed
 } from "../../domain/engine/Errors.ts"
@@ -73,6 +75,8 @@ export class Driver {
   readonly members: RaftEngineMembers
   readonly received: RaftEngineReceived
   readonly reads: PendingReads
+  readonly diskWait: DiskWait
+  readonly patience: ElectionPatience
   private readonly parts: Parts
   private readonly pending = new PendingProposals()
   private readonly transfer = new PendingTransfer()
@@ -84,6 +88,7 @@ export class Driver {
   private nextProposalId: ProposalId
   private readonly encryption: EncryptionReport
   private stopReason: string | undefined = undefined
+  private hasTicked = false
 
   constructor(parts: Parts) {
     const { applier, settings } = parts
@@ -94,6 +99,8 @@ export class Driver {
     this.encryption = new EncryptionReport(parts.telemetry, applier)
     this.guard = new AppendGuard({ isCutOver: applier.sidecar.raftEnvelopeCutoverIndex !== 0 })
     this.received = new RaftEngineReceived(parts)
+    this.diskWait = new DiskWait(settings.tickMillis)
+    this.patience = new ElectionPatience(settings.tickMillis)
     this.reads = new PendingReads({
       firstRequestId: parts.firstReadId,
       countMax: settings.inboxCountMax,
@@ -110,6 +117,9 @@ export class Driver {
     if (this.stopReason !== undefined) {
       return { _tag: "Shut", reason: new NodeStopped({ reason: this.stopReason }) }
     }
+    const { leftBehind } = this.diskWait
+    if (leftBehind !== undefined)
+      return { _tag: "Shut", reason: new NotLeader({ leader: leftBehind.leader }) }
     if (!this.leadership.isLeader) return { _tag: "Shut", reason: this.leadership.notLeader() }
     if (!this.leadership.isReady) {
       return { _tag: "Shut", reason: new LeaderNotReady({ awaits: "noop" }) }
@@ -150,6 +160,7 @@ export class Driver {
 
   /** Called after a round has accepted all its inputs. The waiting reads then share one read index. */
   accepted(): void {
+    this.hasTicked = false
     this.observe()
     if (this.reads.isAsked) this.askReadIndex()
     if (this.awaitingSealing.length > 0) this.releaseSealing()
@@ -245,6 +256,7 @@ export class Driver {
     this.pending.stopped(reason)
     for (const { resume } of appended) resume(stopped)
     this.reads.stopped(reason)
+    this.diskWait.stopped()
     this.transfer.stopped(reason)
     for (const resume of awaitingSealing) resume(stopped)
     for (const { resume } of this.arrived) resume(stopped)
@@ -257,11 +269,18 @@ export class Driver {
     if ("resume" in input) input.resume(stopped)
   }
 
+  /**
+   * Ticks that piled up during the previous round count as one for whatever awaits an answer. This node's
+   * messages have not left in that time, or their answers still wait in the inbox.
+   */
   private tick(): void {
-    this.parts.raft.tick()
-    this.reads.tick((requestId) => this.parts.raft.readIndex(requestId))
-    this.transfer.tick()
+    const { raft } = this.parts
     this.leadership.tick()
+    if (this.hasTicked) return
+    this.hasTicked = true
+    if (this.patience.tick() || raft.standing().role === "Leader") raft.tick()
+    this.reads.tick((requestId) => raft.readIndex(requestId))
+    this.transfer.tick()
   }
 
   /** Passes a snapshot to the core, which may ignore it. The caller is answered when the round ends. */
@@ -409,6 +428,7 @@ export class Driver {
     const { isLeader: wasLeader, leader: leaderBefore, term: termBefore } = this.leadership
     const isRequested = this.transfer.isPending
     const endedTerm = this.leadership.observe({ term, isLeader: role === "Leader", leader })
+    this.patience.observe(term, leader !== undefined)
     if (leader !== leaderBefore || term !== termBefore) this.reads.leaderChanged()
     if (role !== "Leader") this.transfer.leaderIs(leader)
     if (endedTerm !== undefined) {

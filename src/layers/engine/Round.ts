@@ -44,6 +44,7 @@ import * as MonotonicClock from "../runtime/MonotonicClock.ts"
 import { attempt, catching } from "../runtime/SynchronousFailure.ts"
 import * as TimeSlice from "../runtime/TimeSlice.ts"
 import type { BetweenRounds } from "./BetweenRounds.ts"
+import type { DiskWatch } from "./DiskWatch.ts"
 import type { Driver } from "./Driver.ts"
 import type { Input } from "./Input.ts"
 import type { Replay } from "./Replay.ts"
@@ -58,6 +59,7 @@ export interface Machinery {
   readonly inbox: Queue.Queue<Input>
   readonly inHand: RoundInputs
   readonly held: EventLoopStalls
+  readonly disks: DiskWatch
   readonly moments: BetweenRounds
   /** Sends an `InstallSnapshot` with its content. The outcome comes back as an input. */
   readonly sendSnapshot: (message: InstallSnapshot) => void
@@ -88,6 +90,7 @@ export const makeRound = Effect.fnUntraced(function* (machinery: Machinery) {
   let hardState = yield* attempt(store.hardState)
 
   const accept = (inputs: ReadonlyArray<Input>): Rest => {
+    driver.diskWait.roundBegan()
     inHand.take(inputs)
     turn.portion(() => {
       inHand.acceptAll(driver)
@@ -164,17 +167,17 @@ const makePersistAndApply = Effect.fnUntraced(function* (
   turn: TimeSlice.TimeSlice,
   send: Send
 ) {
-  const { driver } = machinery
+  const { disks, driver } = machinery
   const applier = yield* Applier
   const mark = yield* DamageMark
   const transport = yield* Transport
-  const apply = yield* makeApply(driver, turn)
+  const apply = yield* makeApply(machinery, turn)
   const install = yield* makeInstall(driver)
   const write = yield* makeWrite(machinery)
   return Effect.fnUntraced(function* (ready: Ready, hardState: HardState, termBefore: Term) {
     const logWrite = { entries: ready.entries, hardState }
     if (ready.snapshot !== undefined) {
-      yield* install(ready.snapshot, hardState)
+      yield* disks.during("state", install(ready.snapshot, hardState))
       mark.clear(...Mark.reasons)
     }
     // The commit index of a removal is stored before anything reveals it. After a crash, this node could
@@ -183,9 +186,7 @@ const makePersistAndApply = Effect.fnUntraced(function* (
     if (commitsRemoval) yield* write(logWrite)
     const mustSync = ready.mustSync && !commitsRemoval
     const { durable, rest } = split(ready)
-    // The leader can send entries to its followers before it has written them to its own disk. That is safe,
-    // because the leader counts itself towards the quorum only after that write (Raft thesis §10.2.1).
-    const early = mustSync && hardState.term === termBefore ? ready.messages.filter(isAppend) : []
+    const early = mustSync && hardState.term === termBefore ? ready.messages.filter(isEarly) : []
     if (early.length > 0) transport.send(early)
     const appliedBefore = applier.position.index
     const appliedCount = () => applier.position.index - appliedBefore
@@ -193,14 +194,23 @@ const makePersistAndApply = Effect.fnUntraced(function* (
     else if (durable.length === 0) yield* write(logWrite)
     else yield* together(write(logWrite), apply(durable))
     driver.persisted(ready)
-    const late = early.length > 0 ? ready.messages.filter((one) => !isAppend(one)) : ready.messages
+    const late = early.length > 0 ? ready.messages.filter((one) => !isEarly(one)) : ready.messages
     send(late, hardState)
     if (rest.length > 0 && appliedCount() === durable.length) yield* apply(rest)
     return appliedCount()
   })
 })
 
-const isAppend = ({ _tag }: Message): boolean => _tag === "Append"
+/**
+ * Whether a message of a durable term may leave before the round's write. The leader counts itself towards
+ * the quorum only after that write (Raft thesis §10.2.1). Heartbeats and reads promise no entry.
+ */
+const isEarly = ({ _tag }: Message): boolean =>
+  _tag === "Append" ||
+  _tag === "Heartbeat" ||
+  _tag === "HeartbeatResponse" ||
+  _tag === "ReadIndex" ||
+  _tag === "ReadIndexResponse"
 
 const isMembership = ({ kind }: Entry): boolean => kind === "membership"
 
@@ -230,7 +240,7 @@ const together = <E, F>(writing: Effect.Effect<void, E>, applying: Effect.Effect
  * Writes the log durably, and measures how long the disk took. Time during which the event loop was blocked
  * is subtracted, so that a busy thread is not mistaken for a slow disk.
  */
-const makeWrite = Effect.fnUntraced(function* ({ driver, held }: Machinery) {
+const makeWrite = Effect.fnUntraced(function* ({ disks, driver, held }: Machinery) {
   const clock = yield* Clock.Clock
   const store = yield* RaftLogStore
   const { counters, depths, report } = yield* Telemetry
@@ -244,7 +254,8 @@ const makeWrite = Effect.fnUntraced(function* ({ driver, held }: Machinery) {
       const startedAt = nowMillis()
       waitsSince = startedAt
       const heldBefore = held.totalAt(startedAt)
-      return Effect.map(store.persist(write), () => {
+      return Effect.map(disks.during("log", store.persist(write), write.entries), () => {
+        driver.patience.wrote(driver.diskWait.writeMillis)
         waitsSince = undefined
         const endedAt = nowMillis()
         driver.timelines.synced(endedAt)
@@ -267,13 +278,16 @@ const makeWrite = Effect.fnUntraced(function* ({ driver, held }: Machinery) {
  * tick, the remaining entries wait for the next round. Changes of the members never wait, so that a node
  * does not act on half of its founding.
  */
-const makeApply = Effect.fnUntraced(function* (driver: Driver, turn: TimeSlice.TimeSlice) {
+const makeApply = Effect.fnUntraced(function* (
+  { disks, driver }: Machinery,
+  turn: TimeSlice.TimeSlice
+) {
   const applier = yield* Applier
   const clock = yield* Clock.Clock
   const keystore = yield* Keystore
   const { groupId } = yield* Boot
   const log = yield* RaftLogStore
-  const { room } = yield* StateStore
+  const room = disks.during("state", (yield* StateStore).room)
   const { counters } = yield* Telemetry
   const { tickMillis } = yield* NodeConfig
 

@@ -30,7 +30,8 @@ const processReports = new StallReports()
 
 export const make = Effect.fnUntraced(function* (
   inbox: Queue.Queue<Input>,
-  isNeeded: () => boolean
+  isNeeded: () => boolean,
+  onTick: (nowMillis: number) => void
 ): Effect.fn.Return<Ticks, never, NodeConfig | Telemetry> {
   const clock = yield* Clock.Clock
   const { tickMillis } = yield* NodeConfig
@@ -42,8 +43,10 @@ export const make = Effect.fnUntraced(function* (
   let rest: Latch.Latch | undefined
 
   const tick = Effect.suspend(() => {
-    const delay = held.fired(nowMillis())
+    const atMillis = nowMillis()
+    const delay = held.fired(atMillis)
     if (delay !== undefined) report({ _tag: "ThreadHeld", ...delay })
+    onTick(atMillis)
     Queue.offerUnsafe(inbox, { _tag: "Tick" })
     if (!canRest || isNeeded()) return Effect.void
     held.stopped()

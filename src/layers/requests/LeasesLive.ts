@@ -63,6 +63,12 @@ const make = Effect.gen(function* () {
   const engine = yield* RaftEngine
   const nowMillis = yield* MonotonicClock.now
   const { endExpired, find, keep, leading, list, revoke, times, tryGrant } = yield* makeTimes
+  /** A leader whose disk hangs fails once it is replaced, so that a renewal reaches its successor in time. */
+  const whileLeading = Effect.raceFirst(
+    Effect.flatMap(engine.leftBehind, () =>
+      Effect.fail(new NotLeader({ leader: engine.status().leader }))
+    )
+  )
 
   return Leases.of({
     grant: Effect.fnUntraced(function* ({ leaseId, ttlMillis }) {
@@ -97,7 +103,7 @@ const make = Effect.gen(function* () {
       if ((yield* leading) !== term) return yield* new NotLeader({ leader: undefined })
       const { ttlMillis } = yield* keep(leaseId, calledAt)
       return { ttlMillis }
-    }),
+    }, whileLeading),
     revoke: Effect.fnUntraced(function* (leaseId) {
       yield* leading
       const count = yield* revoke(leaseId)

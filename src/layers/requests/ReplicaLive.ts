@@ -11,7 +11,8 @@
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import { Malformed } from "../../domain/bytes/Errors.ts"
-import { NodeStopped, ProposalTimedOut } from "../../domain/engine/Errors.ts"
+import * as DiskWait from "../../domain/engine/DiskWait.ts"
+import { NodeStopped, NotLeader, ProposalTimedOut } from "../../domain/engine/Errors.ts"
 import type { SessionRefusal } from "../../domain/engine/Outcome.ts"
 import { RequestTooLarge, ValueCorrupted } from "../../domain/kv/Errors.ts"
 import * as Limits from "../../domain/Limits.ts"
@@ -28,6 +29,7 @@ import {
   type ReplicaReadFailure,
   type ReplicaWriteFailure
 } from "../../services/requests/Replica.ts"
+import { RemoteClient } from "../../services/rpc/RemoteClient.ts"
 import { UnprovenRequest } from "../../services/rpc/UnprovenRequest.ts"
 import type { RaftLogStore } from "../../services/storage/RaftLogStore.ts"
 import type { StateStore } from "../../services/storage/StateStore.ts"
@@ -58,7 +60,14 @@ export const make = Effect.gen(function* () {
   const servesStaleReads = (): boolean => isOpen && engine.halted()?.servesStaleReads === true
 
   const timeoutOrElse = yield* SharedTimeout.make(timeoutMillis)
-  const awaitReadIndex = timeoutOrElse(engine.readIndex, () =>
+  const sendAway = Effect.flatMap(engine.leftBehind, (disk) =>
+    Effect.fail(new NotLeader({ leader: undefined, isLate: true, detail: DiskWait.detailOf(disk) }))
+  )
+  const readIndexOrAway = Effect.raceFirst(sendAway, engine.readIndex)
+  const readIndex = Effect.withFiber((fiber) =>
+    fiber.getRef(RemoteClient) ? readIndexOrAway : engine.readIndex
+  )
+  const awaitReadIndex = timeoutOrElse(readIndex, () =>
     Effect.fail(new ProposalTimedOut({ timeoutMillis }))
   )
   const viewWith =

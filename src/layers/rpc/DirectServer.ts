@@ -22,6 +22,7 @@ import { AuthMiddleware } from "../../domain/api/AccessApi.ts"
 import * as DirectMessage from "../../domain/api/DirectMessage.ts"
 import type { FailureOf, PayloadOf, SuccessOf } from "../../domain/api/Operations.ts"
 import { SealogApi } from "../../domain/api/SealogApi.ts"
+import { RemoteClient } from "../../services/rpc/RemoteClient.ts"
 import { RequestCaller } from "../../services/rpc/RequestCaller.ts"
 import { SocketWriter } from "../socket/Writer.ts"
 import * as DirectReader from "../wire/DirectReader.ts"
@@ -185,10 +186,15 @@ export const makeOnSocket = Effect.map(make, (open) =>
     const reader = Effect.gen(function* () {
       const { pull, upgrade } = yield* socket.reader
       yield* Effect.addFinalizer(() => connection.close)
-      const receive = connection.receiverWith(yield* Effect.context<never>())
+      const receive = connection.receiverWith(
+        Context.add(yield* Effect.context<never>(), RemoteClient, true)
+      )
       return { pull: DirectReader.pullOf(pull, receive), upgrade }
     })
     const serving = serveRpc(Socket.make({ reader, writer: socket.writer }))
-    return yield* Effect.provideService(serving, Current, connection)
+    return yield* serving.pipe(
+      Effect.provideService(Current, connection),
+      Effect.provideService(RemoteClient, true)
+    )
   }, Effect.scoped)
 )

@@ -11,6 +11,7 @@ import type * as Effect from "effect/Effect"
 import type { CutoverInFlight } from "../../domain/encryption/Errors.ts"
 import type { WriterIdentity } from "../../domain/encryption/WriterIdentity.ts"
 import type { RenouncedReason } from "../../domain/engine/Candidacy.ts"
+import type { Disk } from "../../domain/engine/DiskWait.ts"
 import type {
   LeaderNotReady,
   MembershipChangeRefused,
@@ -141,9 +142,11 @@ export class RaftEngine extends Context.Service<
     /**
      * Runs `work` between two iterations of the engine's loop. Nothing is appended, persisted or applied
      * meanwhile, so keep `work` short. If `work` fails, the node stops. The call is uninterruptible.
+     * `waitsFor` says what to blame if `work` takes long. The default is the disk of the state.
      */
     readonly betweenRounds: <A>(
-      work: Effect.Effect<A, EngineFailure>
+      work: Effect.Effect<A, EngineFailure>,
+      waitsFor?: Disk | "database"
     ) => Effect.Effect<A, NodeStopped>
     /** Waits until this leader's registration is applied. The leader may then encrypt log entries. */
     readonly sealingReady: Effect.Effect<void, NotLeader | NodeStopped | TooManyProposals>
@@ -172,6 +175,13 @@ export class RaftEngine extends Context.Service<
      * knows the leader.
      */
     readonly leaderlessMillis: () => number
+    /**
+     * The disk for which this member waits while the others go on without it (SPEC §9). Until that disk
+     * answers, `intake` and `status` name the leader that the member has overheard.
+     */
+    readonly hungDisk: () => Disk | undefined
+    /** Waits until there is a `hungDisk`. */
+    readonly leftBehind: Effect.Effect<Disk>
     /** Why this node refuses to become the leader (SPEC §6), or `undefined` if it may become the leader. */
     readonly candidacyRenounced: () => RenouncedReason | undefined
     /** True if this node has lost entries that it had acknowledged. It then ignores its peers (SPEC §26). */

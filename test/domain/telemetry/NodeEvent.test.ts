@@ -77,6 +77,7 @@ const samples: {
   CutoverEnded: { end: "CutOver", barrierClosedMillis: 3.5 },
   CutoverRefused: { error: "CapabilityCheckFailed", reason: "in words" },
   LogSyncSlow: { millis: 700, entryCount: 1, unreportedCount: 0 },
+  DiskWaitLong: { disk: "log", millis: 2_000 },
   RequestSlow: {
     ...{ outcome: "Applied", lastPhase: "answer", totalMillis: 700, unreportedCount: 0 },
     ...{ queueMillis: 1, syncMillis: 690, commitMillis: 6, applyMillis: 2, answerMillis: 1 }
@@ -167,6 +168,7 @@ describe("an event in a node's diagnostic output", () => {
       "Removed",
       "CutoverRefused",
       "LogSyncSlow",
+      "DiskWaitLong",
       "RequestSlow",
       "ThreadHeld",
       "ClientConnectionsFull",

@@ -1,0 +1,120 @@
+/**
+ * Watches a round of the engine that waits for the disk, and so handles no message (SPEC §9).
+ *
+ * A slow member still gives its leader signs of life. A member whose disk hangs while the others go on is
+ * *left behind*, and sends its clients to them. A wait is a hang only if it is much longer than the member's
+ * previous write, and than the time that the others needed. So a steadily slow disk sends no client away.
+ * Proof: `test/domain/engine/DiskWait.test.ts`, `test/layers/engine/SlowDisks.test.ts`.
+ */
+import type { LogIndex, MemberId, Term } from "../Ids.ts"
+import type { Append, Heartbeat, Message } from "../raft/Message.ts"
+
+/** The two parts of a data directory, which can lie on separate disks. */
+export type Disk = "log" | "state"
+
+/** A lock of 10 s is renewed with 6.7 s left. That must cover this wait, or an election, and a retry. */
+export const stalledMillis = 2_000
+/** The slowest commit that the defaults bear: two syncs of 2 s, and some work. */
+export const slowMillisMax = 5_000
+/** A member that has waited this long gives no more signs of life. */
+const signMillisMax = 2 * slowMillisMax
+
+/** What the member knows when the timer fires. */
+export interface Standing {
+  readonly id: MemberId
+  /** The term in memory, which may not be durable yet. */
+  readonly term: Term
+  /** The first entry that is not on this member's disk. */
+  readonly unstoredIndex: LogIndex
+}
+
+export interface LeftBehind {
+  readonly disk: Disk
+  /** The member that leads now. */
+  readonly leader: MemberId
+}
+
+/** The mutable state of one engine. It counts the timer's ticks, so a blocked thread is not a slow disk. */
+export class DiskWait {
+  /** Set from the moment in which this member is left behind, until its next round. */
+  leftBehind: LeftBehind | undefined = undefined
+  /** How long the latest write to the log took, to one tick. */
+  writeMillis = 0
+  private readonly tickMillis: number
+  private readonly isAwaited = { log: false, state: false }
+  private ticks = 0
+  /** The wait at which the others had committed an entry without this member. */
+  private passedAtMillis: number | undefined = undefined
+  /** The most telling message of a leader in this tick. */
+  private news: Append | Heartbeat | undefined = undefined
+
+  constructor(tickMillis: number) {
+    this.tickMillis = tickMillis
+  }
+
+  /** The disk for which the engine waits now. */
+  get disk(): Disk | undefined {
+    if (this.isAwaited.log) return "log"
+    return this.isAwaited.state ? "state" : undefined
+  }
+
+  /** How long this round has waited. Its first tick can fire at once, so that one does not count. */
+  get millis(): number {
+    return Math.max(0, this.ticks - 1) * this.tickMillis
+  }
+
+  roundBegan(): void {
+    this.ticks = 0
+    this.passedAtMillis = undefined
+    this.leftBehind = undefined
+  }
+
+  stopped(): void {
+    this.isAwaited.log = false
+    this.isAwaited.state = false
+    this.roundBegan()
+  }
+
+  began(disk: Disk): void {
+    this.isAwaited[disk] = true
+  }
+
+  ended(disk: Disk): void {
+    this.isAwaited[disk] = false
+    if (disk === "log") this.writeMillis = Math.min(this.millis, slowMillisMax)
+  }
+
+  /** Call this when a message arrives, before it enters the inbox. */
+  heard(message: Message): void {
+    if (message._tag !== "Append" && message._tag !== "Heartbeat") return
+    const { news = message } = this
+    if ((message.term - news.term || message.commit - news.commit) >= 0) this.news = message
+  }
+
+  /** Call this when the timer fires. Returns the sign of life that the leader should get now, if any. */
+  tick(standing: () => Standing): Message | undefined {
+    const { disk, news } = this
+    this.news = undefined
+    if (disk === undefined) return undefined
+    this.ticks += 1
+    if (news === undefined || this.millis === 0) return undefined
+    const { id, term, unstoredIndex } = standing()
+    if (news.term < term) return undefined
+    if (news.commit >= unstoredIndex) this.passedAtMillis ??= this.millis
+    const isElectedWithout = news.term > term
+    if (this.millis >= stalledMillis + (isElectedWithout ? 0 : 2 * this.usualMillis))
+      this.leftBehind = { disk, leader: news.from }
+    if (isElectedWithout || this.millis > signMillisMax) return undefined
+    return { _tag: "HeartbeatResponse", from: id, to: news.from, term, readPosition: 0 }
+  }
+
+  /** How long a commit takes at present. While the others cannot commit either, no wait is too long. */
+  private get usualMillis(): number {
+    if (this.passedAtMillis === undefined) return Number.POSITIVE_INFINITY
+    return Math.min(Math.max(this.passedAtMillis, this.writeMillis), slowMillisMax)
+  }
+}
+
+/** What a member that is left behind tells its clients and its operator. */
+export const detailOf = (disk: Disk): string =>
+  `the disk that holds this node's ${disk} does not complete a write, and the other members go on without it; use another member, and check that disk`
