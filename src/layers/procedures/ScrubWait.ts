@@ -24,8 +24,9 @@ export type Waiting = {
    * - `catchUp`: members that lag behind the leader.
    * - `readers`: the removal of a member's old state file, which a backup or another reader can delay.
    * - `otherScrub`: a scrub that another caller has started.
+   * - `earlierRequest`: this caller's own scrub, which outlasts the connection that requested it.
    */
-  readonly waitsFor: "quorum" | "answer" | "catchUp" | "readers" | "otherScrub"
+  readonly waitsFor: "quorum" | "answer" | "catchUp" | "readers" | "otherScrub" | "earlierRequest"
   /** The members that the scrub waits for. The list is empty for `quorum`. */
   readonly nodeNames: ReadonlyArray<NodeName>
   /** Those of these members whose lag grows, if any. The wait ends only if the writers slow down. */
@@ -50,7 +51,8 @@ export function textOf({ fallingBehind, nodeNames, waitsFor }: Waiting): string 
     answer: `an answer from ${names}`,
     catchUp: `${names} to catch up with the leader`,
     readers: `the removal of the old state file of ${names}, which a backup, an audit or a snapshot transfer can delay`,
-    otherScrub: `another scrub, which is running on ${names}`
+    otherScrub: `another scrub, which is running on ${names}`,
+    earlierRequest: `${names} to end the scrub of an earlier attempt, whose connection was lost`
   }
   const text = `waiting for ${texts[waitsFor]}`
   return fallingBehind === undefined
@@ -69,6 +71,9 @@ interface Options {
   readonly nodeName?: NodeName
 }
 
+/** The members that may still run a scrub for a client, because the answer to its request was lost. */
+const unansweredByClient = new WeakMap<Client, Set<NodeName>>()
+
 /**
  * Sends `request` until it succeeds or fails for good. If the request scrubs a member, `nodeName` names that
  * member, and its status shows what the request waits for.
@@ -81,9 +86,13 @@ export const run = Effect.fnUntraced(function* <A, E extends { readonly _tag: st
 ): Effect.fn.Return<A, E> {
   const now = yield* RunningClock.now
   const reportChange = changesOf(report)
-  const answer = Effect.tapError(request, (failure) =>
-    FailureMeaning.of(failure).passes === "election" ? reportChange(waiting("quorum")) : Effect.void
-  )
+  const unanswered = unansweredByClient.get(client) ?? new Set()
+  unansweredByClient.set(client, unanswered)
+  const answer = Effect.tapError(request, (failure) => {
+    if (nodeName !== undefined && isAnswerLost(failure, nodeName)) unanswered.add(nodeName)
+    const isElection = FailureMeaning.of(failure).passes === "election"
+    return isElection ? reportChange(waiting("quorum")) : Effect.void
+  })
   const watched =
     nodeName === undefined
       ? answer
@@ -92,10 +101,13 @@ export const run = Effect.fnUntraced(function* <A, E extends { readonly _tag: st
   let last = { progress: "", atMillis: startMillis }
   for (;;) {
     const result = yield* Effect.result(untilKnown(client, watched))
-    if (Result.isSuccess(result)) return result.success
+    if (Result.isSuccess(result)) {
+      if (nodeName !== undefined) unanswered.delete(nodeName)
+      return result.success
+    }
     const wait = FailureMeaning.isOfClosedClient(result.failure)
       ? undefined
-      : waitOf(result.failure)
+      : waitOf(result.failure, unanswered)
     if (wait === undefined || (wait.waitsFor === "answer" && !awaitsAnswer)) {
       return yield* Effect.fail(result.failure)
     }
@@ -127,10 +139,17 @@ function changesOf(report: Report<Event>): Report<Event> {
     })
 }
 
+/** A member that forwards the request reports its own lost connection as a silent member. */
+const isAnswerLost = (failure: { readonly _tag: string }, member: NodeName): boolean =>
+  failure instanceof ScrubHeldUp
+    ? failure.nodes.some(({ nodeName, reason }) => nodeName === member && reason === "silent")
+    : FailureMeaning.isOutcomeUnknown(failure)
+
 /** Returns the wait that may overcome a refusal, if any. */
-function waitOf(failure: unknown): Waiting | undefined {
+function waitOf(failure: unknown, unanswered: ReadonlySet<NodeName>): Waiting | undefined {
   if (failure instanceof ScrubNotDone && failure.reason === "inProgress") {
-    return waiting("otherScrub", failure.runsOn ?? failure.nodeName)
+    const busy = failure.runsOn ?? failure.nodeName
+    return waiting(unanswered.has(busy) ? "earlierRequest" : "otherScrub", busy)
   }
   if (!(failure instanceof ScrubHeldUp)) return undefined
   const namesOf = (cause: ScrubHeldUp["nodes"][number]["reason"]) =>

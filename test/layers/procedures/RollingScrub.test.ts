@@ -3,6 +3,7 @@ import { describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import * as TestClock from "effect/testing/TestClock"
+import { ConnectionLost } from "../../../src/domain/api/Errors.ts"
 import { NotLeader } from "../../../src/domain/engine/Errors.ts"
 import type { LogIndex, NodeName } from "../../../src/domain/Ids.ts"
 import { ScrubHeldUp, ScrubNotDone } from "../../../src/domain/scrub/Errors.ts"
@@ -24,6 +25,9 @@ const heldUp = (reason: ScrubHeldUp["nodes"][number]["reason"]) =>
 /** The cluster's answers, by the number of seconds since the scrub began. */
 interface Script {
   readonly options?: RollingScrub.Options
+  readonly run?: typeof RollingScrub.run
+  /** How many scrubs the one client runs. */
+  readonly times?: number
   readonly plan?: (seconds: number) => Effect.Effect<unknown, unknown>
   readonly member?: (seconds: number) => Effect.Effect<unknown, unknown>
   readonly status?: (seconds: number) => object
@@ -31,6 +35,7 @@ interface Script {
 
 const scrubWith = Effect.fnUntraced(function* (script: Script) {
   const { member = () => scrubbed, plan = () => planOf(1), status = () => ({}) } = script
+  const { run = RollingScrub.run, times = 1 } = script
   let seconds = 0
   const statusOf = (nodeName: NodeName) => ({ nodeName, leader: 1, ...status(seconds) })
   const client = {
@@ -40,14 +45,14 @@ const scrubWith = Effect.fnUntraced(function* (script: Script) {
     statusSurvey: Effect.sync(() => [statusOf(n2)])
   } as unknown as Client
   const waits: Array<string> = []
-  const scrub = RollingScrub.run(client, script.options ?? { again: false }, (event) =>
+  const scrub = run(client, script.options ?? { again: false }, (event) =>
     Effect.sync(() => {
       if (event._tag === "ScrubWaiting") waits.push([event.waitsFor, ...event.nodeNames].join(" "))
       if (event._tag === "ScrubWaiting" && event.fallingBehind) waits.push(ScrubWait.textOf(event))
       if (event._tag === "ScrubResumed") waits.push("resumed")
     })
   )
-  const fiber = yield* Effect.forkChild(Effect.result(scrub))
+  const fiber = yield* Effect.forkChild(Effect.result(Effect.repeat(scrub, { times: times - 1 })))
   for (; fiber.pollUnsafe() === undefined; seconds++) yield* TestClock.adjust(1_000)
   return { result: yield* Fiber.join(fiber), waits }
 })
@@ -130,6 +135,52 @@ describe("a rolling scrub, which rewrites the files of one member after another"
         const catchingUp = (appliedIndex: number) => ({ appliedIndex, scrubWaitsFor: "catchUp" })
         expect((yield* scrubWith({ member, status: catchingUp })).result._tag).toBe("Success")
         expect((yield* scrubWith({ member })).result).toMatchObject({ failure: { runsOn: n2 } })
+      })
+  )
+
+  const busy = (runsOn?: NodeName) =>
+    Effect.fail(new ScrubNotDone({ nodeName: n1, reason: "inProgress", ...(runsOn && { runsOn }) }))
+  const silent = new ScrubHeldUp({ cutoverIndex, nodes: [{ nodeName: n1, reason: "silent" }] })
+
+  it.effect.each([
+    ["its own connection", new ConnectionLost({ endpoint: "n1", cause: "reset" }), []],
+    ["the connection of the member that forwards", silent, ["answer n1"]]
+  ] as const)(
+    "does not take its earlier request for another scrub, after losing %s",
+    ([, loss, first]) =>
+      Effect.gen(function* () {
+        const member = (seconds: number) =>
+          seconds < 2
+            ? Effect.fail(loss)
+            : seconds < 9
+              ? busy()
+              : seconds < 19
+                ? busy(n2)
+                : scrubbed
+        expect(yield* scrubWith({ member })).toMatchObject({
+          result: { _tag: "Success" },
+          waits: [...first, "earlierRequest n1", "otherScrub n2"]
+        })
+        const stalled = (seconds: number) => (seconds < 2 ? Effect.fail(loss) : busy())
+        const { result } = yield* scrubWith({ member: stalled })
+        expect(result).toMatchObject({
+          failure: { message: expect.not.stringContaining("another") }
+        })
+      })
+  )
+
+  it.effect(
+    "remembers an unanswered request across the scrubs of one command, until an answer",
+    () =>
+      Effect.gen(function* () {
+        const answers = [Effect.fail(silent), busy(), scrubbed, busy(), scrubbed]
+        const member = () => answers.shift()!
+        const { waits } = yield* scrubWith({
+          member,
+          run: RollingScrub.runWhileAllAnswer,
+          times: 3
+        })
+        expect(waits).toEqual(["earlierRequest n1", "otherScrub n1"])
       })
   )
 
