@@ -24,6 +24,8 @@ interface Fault {
   readonly environment: Environment
   /** Targets the temporary name that an environment has while it is being created. */
   readonly isUnfinished?: boolean
+  /** Targets the environment's folder instead of its data file. */
+  readonly isOfFolder?: boolean
   readonly call: "fdatasync" | "fsync" | "pwrite64"
   /** Which calls fail: `3` means a thread's third such call, and `3+` includes all later calls. */
   readonly when: string
@@ -76,7 +78,7 @@ const runWithFault = Effect.fnUntraced(function* (options: NodeProcess.ServeOpti
     StraceProcess.launch({
       output,
       calls: ["openat", call],
-      path: call === "fsync" ? folder : join(folder, "data.mdb"),
+      path: fault.isOfFolder ? folder : join(folder, "data.mdb"),
       inject: `${call}:error=EIO:when=${when}`
     })
   )
@@ -208,9 +210,11 @@ describe("a node whose disk fails", () => {
     () =>
       Effect.gen(function* () {
         const { kekFile, directory, nodeName } = yield* Process.fresh
-        const faults = (["fdatasync", "fsync", "pwrite64"] as const)
-          .flatMap((call) => faultsOf(call, ["1"]))
-          .map((fault) => ({ ...fault, isUnfinished: true }))
+        const faults = [
+          ...faultsOf("pwrite64", ["1"]),
+          ...faultsOf("fsync", ["1"]),
+          ...faultsOf("fsync", ["1"]).map((fault) => ({ ...fault, isOfFolder: true }))
+        ].map((fault) => ({ ...fault, isUnfinished: true }))
         for (const [at, fault] of faults.entries()) {
           const options = { kekFile, nodeName, directory: `${directory}-${at}` }
           const { ended, hasServed } = yield* Effect.scoped(runWithFault(options, fault))

@@ -1,4 +1,4 @@
-/** Replaces `node:fs` for a planted bug: `fsyncSync` does nothing. */
+/** Replaces `node:fs` for a planted bug: `fsync` does nothing. */
 export * from "node:fs"
 
-export const fsyncSync = () => {}
+export const fsync = (_descriptor: number, done: (error: null) => void) => done(null)

@@ -6,6 +6,7 @@ import * as LocalRecord from "../../src/domain/log/LocalRecord.ts"
 import * as Note from "../../src/domain/log/Note.ts"
 import * as SnapshotPointerRecord from "../../src/domain/log/SnapshotPointerRecord.ts"
 import type { Changes } from "../../src/domain/state/Changes.ts"
+import * as Attempt from "../../src/layers/storage/Attempt.ts"
 import type { LogChanges } from "../../src/layers/storage/LogEnvironment.ts"
 import { MemoryDisk, type MemoryState } from "../../src/layers/storage/MemoryDisk.ts"
 import { copyOf, type Tables } from "../../src/layers/storage/MemoryTables.ts"
@@ -169,10 +170,11 @@ export class SimulatedDisk extends MemoryDisk {
     const { opening } = this
     return {
       read: () => this.nodeKey,
-      replace: (content) => {
-        if (opening !== this.opening) throw new Error("the disk has lost power")
-        this.nodeKey = content
-      }
+      replace: (content) =>
+        Attempt.sync(() => {
+          if (opening !== this.opening) throw new Error("the disk has lost power")
+          this.nodeKey = content
+        })
     }
   }
 

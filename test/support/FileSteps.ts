@@ -6,7 +6,7 @@ import * as Effect from "effect/Effect"
 import { temporaryDirectory } from "./ProcessSealog.ts"
 
 const steps = [
-  ...["mkdirSync", "renameSync", "rmSync", "rmdirSync", "fsyncSync"].map((name) => [fs, name]),
+  ...["mkdirSync", "renameSync", "rmSync", "rmdirSync", "fsync"].map((name) => [fs, name]),
   [fs.promises, "rm"]
 ] as Array<[Record<string, (...values: Array<unknown>) => unknown>, string]>
 

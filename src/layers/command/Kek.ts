@@ -50,7 +50,7 @@ const create = async (path: string) => {
   try {
     await file.writeFile(randomFillSync(kek))
     await file.sync()
-    LmdbFile.syncDirectory(dirname(path))
+    await LmdbFile.sync(dirname(path))
   } catch (cause) {
     await unlink(path).catch(() => {})
     throw cause

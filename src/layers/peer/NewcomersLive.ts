@@ -8,6 +8,7 @@ import * as Effect from "effect/Effect"
 import * as FiberSet from "effect/FiberSet"
 import * as Layer from "effect/Layer"
 import * as Option from "effect/Option"
+import * as Semaphore from "effect/Semaphore"
 import type { MemberId } from "../../domain/Ids.ts"
 import { NewcomerUnknown } from "../../domain/members/Errors.ts"
 import * as MembershipVerdict from "../../domain/members/MembershipVerdict.ts"
@@ -52,6 +53,8 @@ const make = Effect.gen(function* () {
   const fork = yield* FiberSet.makeRuntime<never>()
   const nowMillis = yield* MonotonicClock.now
   const cases = new Map<string, Case>()
+  /** Without it, the second of two concurrent writes would drop the pin of the first. */
+  const pinsTurn = yield* Semaphore.make(1)
   let ask: Ask | undefined
   /**
    * The time limit for a member's answer about a newcomer. Before the member can answer, it may need to
@@ -108,7 +111,8 @@ const make = Effect.gen(function* () {
       if (newcomer === undefined || another !== undefined) {
         return yield* new NewcomerUnknown({ nodeName, memberIds: waiting.map(({ id }) => id) })
       }
-      yield* Effect.orDie(keys.admit(new Map([...keys.told(), [newcomer.id, newcomer.pin]])))
+      const pins = () => new Map([...keys.told(), [newcomer.id, newcomer.pin]])
+      yield* Effect.orDie(pinsTurn.withPermit(Effect.suspend(() => keys.admit(pins()))))
       cases.delete(keyOf(newcomer))
       return newcomer
     }),

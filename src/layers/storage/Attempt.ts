@@ -17,3 +17,10 @@ export const promise = <A>(work: () => Promise<A>): Effect.Effect<A, unknown> =>
 /** Reports whatever `work` throws as a failure of that operation in the data directory. */
 export const inDirectory = <A>(directory: string, operation: string, work: () => A) =>
   Effect.mapError(sync(work), (cause) => new DataDirectoryFailure({ directory, operation, cause }))
+
+/** Like {@link inDirectory}. It is uninterruptible, so that no write outlives the directory's lock. */
+export const writeInDirectory = <A>(directory: string, operation: string, work: () => Promise<A>) =>
+  Effect.mapError(
+    Effect.uninterruptible(promise(work)),
+    (cause) => new DataDirectoryFailure({ directory, operation, cause })
+  )

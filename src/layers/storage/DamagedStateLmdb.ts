@@ -104,12 +104,13 @@ export const noteStaging = (
   directory: string,
   generation: StateGeneration,
   step: "begin" | "end"
-): void => {
-  const path = StateEnvironmentLmdb.pathOf(directory, generation)
-  if (step === "begin") Underway.begin(path, "staging")
-  else Underway.end(path, "staging")
-  Result.try(() => LmdbFile.syncDirectory(path))
-}
+): Effect.Effect<void> =>
+  Effect.promise(() => {
+    const path = StateEnvironmentLmdb.pathOf(directory, generation)
+    if (step === "begin") Underway.begin(path, "staging")
+    else Underway.end(path, "staging")
+    return LmdbFile.sync(path).catch(() => {})
+  })
 
 /** Gives the file a second name, so that it stays in place until the log points to another generation. */
 export const setAside = (
@@ -124,7 +125,7 @@ export const setAside = (
       if (!existsSync(aside)) OwnerOnly.makeDirectory(aside)
       // Some file systems have no hard links.
       await link(from, to).catch(() => copyFile(from, to))
-      for (const path of [to, aside, dirname(aside)]) LmdbFile.syncDirectory(path)
+      for (const path of [to, aside, dirname(aside)]) await LmdbFile.sync(path)
     },
     catch: (cause) =>
       new DataDirectoryFailure({ directory, operation: "set the state aside", cause })

@@ -5,17 +5,29 @@
  * Proof: `test/layers/storage/NodeIdentityFile.test.ts`,
  * `test/layers/storage/PeerKeysFile.test.ts`, `test/e2e/DurableFiles.test.ts`.
  */
-import { fsyncSync, renameSync, writeFileSync } from "node:fs"
-import { dirname } from "node:path"
+import { renameSync } from "node:fs"
+import { dirname, resolve } from "node:path"
+import { invariant } from "../../domain/Invariant.ts"
 import * as LmdbFile from "./LmdbFile.ts"
 
-/** Writes and syncs a temporary file, then renames it. Returns when the rename is durable too. */
-export function replace(path: string, content: Uint8Array): void {
-  const unfinished = `${path}.unfinished`
-  LmdbFile.withFile(unfinished, "w", (file) => {
-    writeFileSync(file, content)
-    fsyncSync(file)
-  })
-  renameSync(unfinished, path)
-  LmdbFile.syncDirectory(dirname(path))
+const temporaryPaths = new Set<string>()
+
+/** Whether `path` is the temporary file of a running replacement, and so not a leftover of a crash. */
+export const isBeingWritten = (path: string): boolean => temporaryPaths.has(resolve(path))
+
+/**
+ * Writes and syncs a temporary file, then renames it. Resolves when the rename is durable too. Calls for one
+ * path must not overlap.
+ */
+export async function replace(path: string, content: Uint8Array): Promise<void> {
+  const unfinished = resolve(`${path}.unfinished`)
+  invariant(!temporaryPaths.has(unfinished), "a file has one writer at a time")
+  temporaryPaths.add(unfinished)
+  try {
+    await LmdbFile.writeAndSync(unfinished, content)
+    renameSync(unfinished, path)
+    await LmdbFile.sync(dirname(path))
+  } finally {
+    temporaryPaths.delete(unfinished)
+  }
 }

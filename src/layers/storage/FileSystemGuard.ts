@@ -6,7 +6,7 @@
  * before the environments are opened.
  * Proof: `test/layers/storage/FileSystemGuard.test.ts`, `test/e2e/StartUpGuards.test.ts`.
  */
-import { fsyncSync, rmSync, statfsSync, writeSync } from "node:fs"
+import { rmSync, statfsSync } from "node:fs"
 import { join } from "node:path"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
@@ -50,20 +50,15 @@ const probeName = "PROBE"
 
 const probe = Effect.fnUntraced(function* (directory: string) {
   const path = join(directory, probeName)
-  yield* attempt(directory, "write and sync a file", () =>
-    LmdbFile.withFile(path, "w", (file) => {
-      writeSync(file, "durable?")
-      fsyncSync(file)
-    })
-  )
+  yield* attempt(directory, "write and sync a file", () => LmdbFile.writeAndSync(path, "durable?"))
   yield* attempt(directory, "sync a directory", () => {
     rmSync(path)
-    LmdbFile.syncDirectory(directory)
+    return LmdbFile.sync(directory)
   })
 })
 
-const attempt = <A>(directory: string, operation: string, body: () => A) =>
-  Effect.try({
-    try: body,
+const attempt = <A>(directory: string, operation: string, body: () => A | Promise<A>) =>
+  Effect.tryPromise({
+    try: async () => body(),
     catch: (cause) => new FileSystemNotDurable({ directory, operation, cause })
-  })
+  }).pipe(Effect.uninterruptible)

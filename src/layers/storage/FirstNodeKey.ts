@@ -34,7 +34,7 @@ export const createIn = (directory: string): Create =>
     const previous = NodeKey.ofSeed((yield* Csprng).bytes(NodeKey.seedBytes))
     const content = SealedNodeKey.encode(SealedNodeKey.seal(key, wrapped, previous))
     const { fileName } = NodeIdentityFile
-    yield* Attempt.inDirectory(directory, `write the key file ${fileName}`, () =>
+    yield* Attempt.writeInDirectory(directory, `write the key file ${fileName}`, () =>
       DurableFile.replace(join(directory, fileName), content)
     )
     return NodeKey.pinOf(SealedNodeKey.keyOf(key))

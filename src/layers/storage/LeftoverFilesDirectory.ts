@@ -13,6 +13,7 @@ import type { Remain } from "../../domain/audit/MemberAudit.ts"
 import { DataDirectory } from "../../services/storage/DataDirectory.ts"
 import { LeftoverFiles } from "../../services/storage/LeftoverFiles.ts"
 import { RaftLogStore } from "../../services/storage/RaftLogStore.ts"
+import * as DurableFile from "./DurableFile.ts"
 import * as OwnFiles from "./OwnFiles.ts"
 import * as Underway from "./Underway.ts"
 
@@ -48,6 +49,7 @@ const listRemains = (
   return (
     readdirSync(path, { withFileTypes: true })
       .filter((entry) => !expectedNames.includes(entry.name) && holdsSomething(entry))
+      .filter(({ name }) => !DurableFile.isBeingWritten(join(path, name)))
       .map(({ name }) => ({ path: join(folder, name), kind: kindOf(directory, folder, name) }))
       // A state that was removed just now would look like a foreign file.
       .filter(

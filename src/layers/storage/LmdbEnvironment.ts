@@ -106,8 +106,9 @@ export const acquireSuccessor = <Name extends string>(
   options: Options<Name>
 ): Effect.Effect<LmdbEnvironment<Name>, unknown, Scope.Scope> => {
   const successor = LmdbFile.successorOf(pathOf(options))
-  const create = Attempt.sync(() => {
+  const create = Attempt.promise(async () => {
     LmdbFile.makeEmpty(successor)
+    await makeTables(successor, options)
     return openAt(successor, options)
   })
   return Effect.acquireRelease(Effect.andThen(LmdbRemoval.remove(successor), create), ({ root }) =>
@@ -165,19 +166,27 @@ const openOrCreate = Effect.fnUntraced(function* <Name extends string>(options: 
   const { directory, isMade = () => true } = options
   const path = pathOf(options)
   const unfinished = yield* Attempt.promise(async () => {
-    if (isMade()) await LmdbFile.ensure(path, (fresh) => close(openAt(fresh, options).root))
+    if (isMade()) await LmdbFile.ensure(path, (fresh) => makeTables(fresh, options))
     return LmdbFile.unfinishedIn(path)
   })
   for (const leftover of unfinished) yield* LmdbRemoval.remove(leftover)
   return yield* Attempt.promise(async () => {
     const environment = openFile(path, options)
-    // Sync the parent directories too, because LMDB syncs only the file itself.
-    for (const ancestor of new Set([path, dirname(path), directory])) {
-      LmdbFile.syncDirectory(ancestor)
+    try {
+      // Sync the parent directories too, because LMDB syncs only the file itself.
+      for (const ancestor of new Set([path, dirname(path), directory]))
+        await LmdbFile.sync(ancestor)
+    } catch (error) {
+      await close(environment.root)
+      throw error
     }
     return environment
   })
 })
+
+/** lmdb-js commits each new table on the main thread, so these commits skip the sync. The caller syncs. */
+const makeTables = <Name extends string>(path: string, options: Options<Name>): Promise<void> =>
+  close(openAt(path, options, { noSync: true }).root)
 
 /** LMDB's error codes for "not an LMDB file" and "wrong format version". */
 const damageCodes: ReadonlySet<unknown> = new Set([-30793, -30794])
@@ -204,7 +213,8 @@ function openFile<Name extends string>(
 
 function openAt<Name extends string>(
   path: string,
-  options: Pick<Options<Name>, "tables" | "mapSizeBytes">
+  options: Pick<Options<Name>, "tables" | "mapSizeBytes">,
+  { noSync = false } = {}
 ): LmdbEnvironment<Name> {
   const root = lmdb.open<Uint8Array, Uint8Array>({
     path,
@@ -216,6 +226,7 @@ function openAt<Name extends string>(
     // would stay visible after its sync had failed. Later commits would then be accepted, and a flush would
     // wait forever.
     overlappingSync: false,
+    noSync,
     ...tableOptions
   })
   sayOnce(root)

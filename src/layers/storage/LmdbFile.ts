@@ -4,18 +4,19 @@
  * A crash can leave a new LMDB file incomplete, so an environment gets its final name only after it is fully
  * on disk. If such an environment later has no data file, this module reports the file as lost. Without that
  * check, LMDB would silently recreate the file, and the node would start with an empty environment.
- * Proof: `test/layers/storage/LmdbEnvironment.test.ts`, and the simulated power losses in `test/e2e/`.
+ * Proof: `test/layers/storage/LmdbEnvironment.test.ts`, `test/e2e/MainThread.test.ts`, `test/power-loss`.
  */
 
 import {
   closeSync,
   existsSync,
-  fsyncSync,
+  fsync,
   openSync,
   readdirSync,
   renameSync,
   rmSync,
-  statSync
+  statSync,
+  writeFileSync
 } from "node:fs"
 import { dirname, join } from "node:path"
 import { damageAdvice } from "../../domain/bytes/Errors.ts"
@@ -28,18 +29,18 @@ import * as Underway from "./Underway.ts"
 /**
  * Creates an environment at `path` if none exists. The environment is built under a temporary name, and
  * renamed when it is complete. A power loss can leave the temporary directory behind. `make` must close
- * everything that it opens.
+ * everything that it opens, and need not sync.
  */
 export async function ensure(path: string, make: (path: string) => Promise<void>): Promise<void> {
   if (existsSync(path)) {
     if (isEmptyDisk(path)) await makeOnDisk(path, make)
     return
   }
-  makeParent(dirname(path))
+  await makeParent(dirname(path))
   const unfinished = `${path}${unfinishedSuffix}`
   await makeFresh(unfinished, make)
   renameSync(unfinished, path)
-  syncDirectory(dirname(path))
+  await sync(dirname(path))
 }
 
 const unfinishedSuffix = ".unfinished"
@@ -49,7 +50,8 @@ async function makeFresh(path: string, make: (path: string) => Promise<void>): P
   rmSync(path, { recursive: true, force: true })
   makeEmpty(path)
   await make(path)
-  syncDirectory(path)
+  await sync(dataFileOf(path))
+  await sync(path)
 }
 
 /** Creates a directory with the empty files of an environment. */
@@ -67,7 +69,7 @@ async function makeOnDisk(path: string, make: (path: string) => Promise<void>): 
   const unfinished = join(path, `new${unfinishedSuffix}`)
   await makeFresh(unfinished, make)
   renameSync(dataFileOf(unfinished), dataFileOf(path))
-  syncDirectory(path)
+  await sync(path)
   rmSync(unfinished, { recursive: true })
 }
 
@@ -81,12 +83,11 @@ export const successorOf = (path: string): string => join(path, `successor${unfi
  * Replaces the environment's file with the file of its successor, which must already be synced.
  *
  * Open handles to the new file stay valid. The function is synchronous, so the caller can switch to the new
- * handle before any other code runs.
+ * handle before any other code runs. The caller must sync `path` before it commits to the new file.
  */
 export function succeed(path: string): void {
   renameSync(dataFileOf(successorOf(path)), dataFileOf(path))
   renameSync(lockFileOf(successorOf(path)), lockFileOf(path))
-  syncDirectory(path)
 }
 
 /** Lists the paths of the unfinished files that a crash left in an environment. */
@@ -103,10 +104,10 @@ const isEmptyDisk = (path: string): boolean =>
   readdirSync(path).every((name) => OwnFiles.isIncidental(name) || OwnFiles.isUnfinished(name)) &&
   DataDisks.isApart(path)
 
-function makeParent(path: string): void {
+async function makeParent(path: string): Promise<void> {
   if (existsSync(path)) return
   OwnerOnly.makeDirectory(path)
-  syncDirectory(dirname(path))
+  await sync(dirname(path))
 }
 
 export const dataFileOf = (path: string): string => join(path, "data.mdb")
@@ -126,8 +127,25 @@ export function requireNotEmpty(path: string): void {
 export const damaged = (file: string, reason: string): FileDamaged =>
   new FileDamaged(`${file} is damaged (${reason})`, damageAdvice)
 
-/** Syncs a directory. LMDB flushes its own file, but not the directory entries that lead to the file. */
-export const syncDirectory = (path: string): void => withFile(path, "r", fsyncSync)
+/** Syncs a file or a directory. LMDB flushes its own file, but not the directory entries that lead to it. */
+export const sync = (path: string): Promise<void> => syncAfter(path, "r", () => {})
+
+/** Creates or overwrites a small, owner-only file, and syncs its content. */
+export const writeAndSync = (path: string, content: Uint8Array | string): Promise<void> =>
+  syncAfter(path, "w", (descriptor) => writeFileSync(descriptor, content))
+
+/** Syncs on a worker thread, so that a node on a slow disk keeps answering. */
+async function syncAfter(path: string, flags: string, write: (descriptor: number) => void) {
+  const descriptor = openSync(path, flags, 0o600)
+  try {
+    write(descriptor)
+    await new Promise<void>((resolve, reject) =>
+      fsync(descriptor, (error) => (error ? reject(error) : resolve()))
+    )
+  } finally {
+    closeSync(descriptor)
+  }
+}
 
 /** Opens a file for the time of `use`. A new file is owner-only. */
 export function withFile<A>(path: string, flags: string, use: (descriptor: number) => A): A {

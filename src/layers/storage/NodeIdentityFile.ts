@@ -15,13 +15,14 @@ import { join, resolve } from "node:path"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Result from "effect/Result"
+import * as Semaphore from "effect/Semaphore"
 import { KekMismatch, type KekUnavailable } from "../../domain/encryption/Errors.ts"
 import type { KeySlot } from "../../domain/encryption/KeySlot.ts"
 import type { ClusterId, LogIndex, Pin } from "../../domain/Ids.ts"
 import { invariant } from "../../domain/Invariant.ts"
 import * as NodeKey from "../../domain/peer/NodeKey.ts"
 import * as SealedNodeKey from "../../domain/peer/SealedNodeKey.ts"
-import type { DataDirectoryFailure } from "../../domain/state/Errors.ts"
+import { DataDirectoryFailure } from "../../domain/state/Errors.ts"
 import { Keystore } from "../../services/encryption/Keystore.ts"
 import { Csprng } from "../../services/node/Csprng.ts"
 import { type KeyPair, type KeySealing, NodeIdentity } from "../../services/storage/NodeIdentity.ts"
@@ -37,17 +38,17 @@ export interface Options {
   readonly directory: string
 }
 
-/** The file `NODE-KEY`, on a real or a simulated disk. Both methods throw if the disk fails. */
+/** The file `NODE-KEY`, on a real or a simulated disk. */
 export interface KeyFile {
-  /** Returns `undefined` if the file does not exist. */
+  /** Returns `undefined` if the file does not exist. Throws if the disk fails. */
   readonly read: () => Buffer | undefined
   /** Replaces the content atomically and durably. */
-  readonly replace: (content: Buffer) => void
+  readonly replace: (content: Buffer) => Effect.Effect<void, unknown>
 }
 
 const keyFileAt = (path: string): KeyFile => ({
   read: () => (existsSync(path) ? readFileSync(path) : undefined),
-  replace: (content) => DurableFile.replace(path, content)
+  replace: (content) => Attempt.promise(() => DurableFile.replace(path, content))
 })
 
 type Failure = DataDirectoryFailure | KekMismatch | KekUnavailable
@@ -57,6 +58,8 @@ class Keys {
   /** The current and the previous key pair, newest first. */
   pairs: readonly [KeyPair, KeyPair?]
   sealed: SealedNodeKey.SealedNodeKey | undefined
+  /** The content that is on its way to the disk, and may already be the file's. */
+  pending: SealedNodeKey.SealedNodeKey | undefined
   /** The pin (public key hash) of this node's key, according to the member list. */
   memberPin: Pin | undefined
 
@@ -87,10 +90,15 @@ const make = Effect.fnUntraced(function* ({ directory }: Options, keyFile: KeyFi
   const path = join(directory, fileName)
   const attempt = <A>(operation: string, work: () => A) =>
     Attempt.inDirectory(directory, `${operation} ${fileName}`, work)
-  const content = yield* attempt(
-    "read the key file",
-    () => keyFile.read() ?? makePlain(keyFile, bytes(NodeKey.seedBytes))
-  )
+  const operation = `write the key file ${fileName}`
+  const store = (content: Buffer) =>
+    Effect.mapBoth(Effect.uninterruptible(keyFile.replace(content)), {
+      onFailure: (cause) => new DataDirectoryFailure({ directory, operation, cause }),
+      onSuccess: () => content
+    })
+  const content =
+    (yield* attempt("read the key file", keyFile.read)) ??
+    (yield* store(plainOf(bytes(NodeKey.seedBytes))))
   const keys = isPlain(content)
     ? yield* attempt("read the key file", () => new Keys([pairOf(createPrivateKey(content))]))
     : yield* Effect.flatMap(
@@ -104,11 +112,15 @@ const make = Effect.fnUntraced(function* ({ directory }: Options, keyFile: KeyFi
       )
 
   const write = (sealed: SealedNodeKey.SealedNodeKey, pairs: Keys["pairs"]) =>
-    attempt("write the key file", () => {
-      keyFile.replace(SealedNodeKey.encode(sealed))
+    Effect.gen(function* () {
+      keys.pending = sealed
+      const result = yield* Effect.result(store(SealedNodeKey.encode(sealed)))
+      keys.pending = undefined
+      yield* Effect.fromResult(result)
       keys.sealed = sealed
       keys.pairs = pairs
-    })
+    }).pipe(Effect.uninterruptible)
+  const turn = yield* Semaphore.make(1)
   /**
    * Creates a new private key, and stores it encrypted. Also keeps the previous key, which the node needs
    * until the other members learn the new key.
@@ -135,7 +147,9 @@ const make = Effect.fnUntraced(function* ({ directory }: Options, keyFile: KeyFi
   }
   const sealing: KeySealing = {
     isSealedFor: (wrappedDek) =>
-      keys.sealed === undefined || kekChange(keys.sealed, wrappedDek)._tag === "None",
+      [keys.sealed, keys.pending].every(
+        (sealed) => sealed === undefined || kekChange(sealed, wrappedDek)._tag === "None"
+      ),
     isPlaintext: () =>
       keys.sealed === undefined || Attempt.orUndefined(() => isPlain(keyFile.read()!)),
     newestPin: () => keys.pairs[0].pin,
@@ -153,7 +167,7 @@ const make = Effect.fnUntraced(function* ({ directory }: Options, keyFile: KeyFi
         }
         if (change._tag === "None") return Effect.void
         return write({ ...sealed, wrapped: change.wrapped }, keys.pairs)
-      })
+      }).pipe(turn.withPermit)
   }
   return NodeIdentity.of({
     get privateKey() {
@@ -194,10 +208,9 @@ const openKeys = Effect.fnUntraced(function* (
   })
 })
 
-function makePlain(keyFile: KeyFile, seed: Buffer): Buffer {
+function plainOf(seed: Buffer): Buffer {
   const pem = Buffer.from(NodeKey.ofSeed(seed).export({ format: "pem", type: "pkcs8" }))
   seed.fill(0)
-  keyFile.replace(pem)
   return pem
 }
 

@@ -9,6 +9,7 @@ import { resolve } from "node:path"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Result from "effect/Result"
+import * as Semaphore from "effect/Semaphore"
 import * as PeerKeysRecord from "../../domain/peer/PeerKeysRecord.ts"
 import * as Voucher from "../../domain/peer/Voucher.ts"
 import type { DataDirectoryFailure } from "../../domain/state/Errors.ts"
@@ -34,20 +35,26 @@ export const layer = ({
     PeerKeys,
     Effect.map(read, (initialRecord) => {
       let record = initialRecord
-      const replaceBy = (next: PeerKeysRecord.PeerKeysRecord) =>
-        Attempt.inDirectory(directory, `write the peer key file ${fileName}`, () => {
-          DurableFile.replace(path, PeerKeysRecord.encode(next))
+      const turn = Semaphore.makeUnsafe(1)
+      /** `changed` runs in this write's turn, so that it sees every earlier write. */
+      const replaceBy = (changed: () => PeerKeysRecord.PeerKeysRecord) =>
+        Attempt.writeInDirectory(directory, `write the peer key file ${fileName}`, async () => {
+          const next = changed()
+          if (next !== record) await DurableFile.replace(path, PeerKeysRecord.encode(next))
           record = next
-        })
+        }).pipe(turn.withPermit)
       return PeerKeys.of({
         told: () => record.told,
         vouchers: () => record.vouchers,
-        admit: (pins) => Effect.suspend(() => replaceBy({ ...record, told: pins })),
-        keep: (voucher) =>
-          Effect.suspend(() => {
+        admit: (pins) => replaceBy(() => ({ ...record, told: pins })),
+        keep: (voucher) => {
+          const changed = () => {
             const vouchers = Voucher.withNewest(record.vouchers, voucher)
-            return vouchers === record.vouchers ? Effect.void : replaceBy({ ...record, vouchers })
-          })
+            return vouchers === record.vouchers ? record : { ...record, vouchers }
+          }
+          // A handshake with a known voucher must not wait for the write of another voucher.
+          return Effect.suspend(() => (changed() === record ? Effect.void : replaceBy(changed)))
+        }
       })
     })
   )

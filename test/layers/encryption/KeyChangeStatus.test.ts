@@ -10,9 +10,10 @@ import { enableStorage, status } from "../../support/NodeCalls.ts"
 
 const keyFileOf = () => {
   let content: Buffer | undefined
-  const replace = (bytes: Buffer) => {
-    content = bytes
-  }
+  const replace = (bytes: Buffer) =>
+    Effect.sync(() => {
+      content = bytes
+    })
   return { read: () => content, replace }
 }
 

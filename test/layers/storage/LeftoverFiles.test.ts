@@ -1,5 +1,5 @@
 /** SPEC §8, §18: stray files in a node's directory are reported, and the node's own files are not. */
-import { mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from "node:fs"
+import { existsSync, mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from "node:fs"
 import { tmpdir } from "node:os"
 import { dirname, join } from "node:path"
 import { expect, it } from "@effect/vitest"
@@ -7,6 +7,7 @@ import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Logger from "effect/Logger"
 import type { NodeName, StateGeneration } from "../../../src/domain/Ids.ts"
+import * as DurableFile from "../../../src/layers/storage/DurableFile.ts"
 import * as LeftoverFilesMemory from "../../../src/layers/storage/LeftoverFilesMemory.ts"
 import { MemoryDisk } from "../../../src/layers/storage/MemoryDisk.ts"
 import { LeftoverFiles } from "../../../src/services/storage/LeftoverFiles.ts"
@@ -32,7 +33,10 @@ it.live(
       yield* ready
       yield* put("k", "v")
       for (const own of ["BALLAST", "PEER-KEYS", "NODE-KEY"]) leave(own)
+      const replaced = DurableFile.replace(join(directory, "PEER-KEYS"), Buffer.of(1))
+      expect(existsSync(join(directory, "PEER-KEYS.unfinished"))).toBe(true)
       expect(yield* remains).toEqual([])
+      yield* Effect.promise(() => replaced)
       for (const path of [
         "state/3/data.mdb",
         "state/4.unfinished/data.mdb",

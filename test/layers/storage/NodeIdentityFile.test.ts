@@ -4,6 +4,8 @@ import { join } from "node:path"
 import { expect, it } from "@effect/vitest"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
+import * as Fiber from "effect/Fiber"
+import * as Latch from "effect/Latch"
 import * as Layer from "effect/Layer"
 import * as Result from "effect/Result"
 import { DataKey, KeyEncryptionKey } from "../../../src/domain/encryption/DataKey.ts"
@@ -101,10 +103,17 @@ it.effect(
 )
 
 /** Opens a key file in memory. `changes` replaces members of the keystore. */
-const identityIn = (file: { content?: Buffer }, changes: Partial<Keystore["Service"]> = {}) =>
+const identityIn = (
+  file: { content?: Buffer; sync?: Effect.Effect<void> },
+  changes: Partial<Keystore["Service"]> = {}
+) =>
   NodeIdentityFile.layer(
     { directory: "data" },
-    { read: () => file.content, replace: (content) => void Object.assign(file, { content }) }
+    {
+      read: () => file.content,
+      replace: (content) =>
+        Effect.suspend(() => Object.assign(file, { content }).sync ?? Effect.void)
+    }
   ).pipe(
     Layer.updateService(Keystore, (keystore) => ({ ...keystore, ...changes })),
     Layer.provide(Layer.fresh(KeystoreLive.layer)),
@@ -157,6 +166,29 @@ it.effect("an encrypted node key stays as it is under a keystore that has no slo
     yield* sealing!.seal(clusterId, openTo(stays, goes))
     expect(sealing!.isSealedFor(openTo(stays))).toBe(true)
   })
+)
+
+it.effect(
+  "a node key that is being written is neither used nor replaced, and an interruption waits",
+  () =>
+    Effect.gen(function* () {
+      const [begun, synced] = [yield* Latch.make(), yield* Latch.make()]
+      const file: Parameters<typeof identityIn>[0] = {}
+      const { pin, sealing } = yield* identityIn(file)
+      file.sync = Effect.andThen(begun.open, synced.await)
+      const seal = Effect.forkChild(sealing!.seal(clusterId, openTo(stays, goes)), {
+        startImmediately: true
+      })
+      const [first, second] = [yield* seal, yield* seal]
+      yield* begun.await
+      const { content } = file
+      const during = [sealing!.newestPin(), sealing!.isSealedFor(openTo(stays))]
+      first.interruptUnsafe()
+      yield* Effect.andThen(synced.open, Fiber.join(second))
+      expect(during).toEqual([pin, false])
+      expect(file.content).toBe(content)
+      expect((yield* identityIn(file)).pin).toBe(sealing!.newestPin())
+    })
 )
 
 it.effect("the seed of a new node key is zeroed", () =>

@@ -35,6 +35,24 @@ it.effect("a node's pins and vouchers survive a restart, in a file of mode 0600"
   })
 )
 
+it.effect(
+  "concurrent writes of PEER-KEYS all reach the file, even if the first is interrupted",
+  () =>
+    Effect.gen(function* () {
+      const path = yield* directory
+      const keys = yield* opened(path)
+      const pins = new Map([[1 as MemberId, identityOf(1).pin]])
+      const vouchers = [2, 3].map((id) =>
+        Signature.make(identityOf(id).privateKey, Buffer.from("any"))
+      )
+      const first = yield* Effect.forkChild(keys.admit(pins), { startImmediately: true })
+      first.interruptUnsafe()
+      yield* Effect.forEach(vouchers, keys.keep, { concurrency: "unbounded" })
+      const again = yield* opened(path)
+      expect([again.told(), new Set(again.vouchers())]).toEqual([pins, new Set(vouchers)])
+    })
+)
+
 it.effect("a damaged PEER-KEYS file is refused, and not treated as empty", () =>
   Effect.gen(function* () {
     const path = yield* directory
