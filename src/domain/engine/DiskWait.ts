@@ -8,6 +8,7 @@
  */
 import type { LogIndex, MemberId, Term } from "../Ids.ts"
 import type { Append, Heartbeat, Message } from "../raft/Message.ts"
+import { NotLeader } from "./Errors.ts"
 
 /** The two parts of a data directory, which can lie on separate disks. */
 export type Disk = "log" | "state"
@@ -115,6 +116,10 @@ export class DiskWait {
   }
 }
 
-/** What a member that is left behind tells its clients and its operator. */
+/** What a member that is left behind tells its operator. */
 export const detailOf = (disk: Disk): string =>
-  `the disk that holds this node's ${disk} does not complete a write, and the other members go on without it; use another member, and check that disk`
+  `the disk that holds this node's ${disk} does not complete a write, and the other members go on without it`
+
+/** What such a member tells its clients. The clients of every release then try another member. */
+export const refusalOf = (disk: Disk): NotLeader =>
+  new NotLeader({ leader: undefined, isLate: true, detail: `${detailOf(disk)}; use one of them` })

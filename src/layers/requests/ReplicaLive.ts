@@ -12,7 +12,7 @@ import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import { Malformed } from "../../domain/bytes/Errors.ts"
 import * as DiskWait from "../../domain/engine/DiskWait.ts"
-import { NodeStopped, NotLeader, ProposalTimedOut } from "../../domain/engine/Errors.ts"
+import { NodeStopped, ProposalTimedOut } from "../../domain/engine/Errors.ts"
 import type { SessionRefusal } from "../../domain/engine/Outcome.ts"
 import { RequestTooLarge, ValueCorrupted } from "../../domain/kv/Errors.ts"
 import * as Limits from "../../domain/Limits.ts"
@@ -60,9 +60,7 @@ export const make = Effect.gen(function* () {
   const servesStaleReads = (): boolean => isOpen && engine.halted()?.servesStaleReads === true
 
   const timeoutOrElse = yield* SharedTimeout.make(timeoutMillis)
-  const sendAway = Effect.flatMap(engine.leftBehind, (disk) =>
-    Effect.fail(new NotLeader({ leader: undefined, isLate: true, detail: DiskWait.detailOf(disk) }))
-  )
+  const sendAway = Effect.flatMap(engine.leftBehind, (disk) => DiskWait.refusalOf(disk))
   const readIndexOrAway = Effect.raceFirst(sendAway, engine.readIndex)
   const readIndex = Effect.withFiber((fiber) =>
     fiber.getRef(RemoteClient) ? readIndexOrAway : engine.readIndex

@@ -3,19 +3,23 @@
  * deadline (SPEC §9).
  *
  * A request that times out before the engine has appended it is withdrawn, and fails as "not applied".
+ * A client's writes in a session end early if the leader is left behind, because the client can retry them.
  * A retry in a session takes over a request that is already appended, so its bytes cross a slow link once.
  * Proof: `test/layers/requests/Coordinator.test.ts`, `CoordinatorRetries.test.ts`,
  * `test/layers/front/WriteDeadline.test.ts`.
  */
 import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"
-import { ProposalTimedOut } from "../../domain/engine/Errors.ts"
+import * as DiskWait from "../../domain/engine/DiskWait.ts"
+import { type NotLeader, ProposalTimedOut } from "../../domain/engine/Errors.ts"
 import type { GroupCommit } from "../../domain/engine/GroupCommit.ts"
 import type { Term } from "../../domain/Ids.ts"
 import { invariant } from "../../domain/Invariant.ts"
 import type { SessionSequence } from "../../domain/log/Request.ts"
+import { RaftEngine } from "../../services/engine/RaftEngine.ts"
 import { NodeConfig } from "../../services/node/NodeConfig.ts"
 import type { ProposeFailure } from "../../services/requests/Coordinator.ts"
+import { RemoteClient } from "../../services/rpc/RemoteClient.ts"
 import { Telemetry } from "../../services/telemetry/Telemetry.ts"
 import type { SharedTimeout } from "../runtime/SharedTimeout.ts"
 import * as WriteDeadline from "../runtime/WriteDeadline.ts"
@@ -41,9 +45,10 @@ export interface Submissions {
 
 export const make = Effect.fnUntraced(function* (
   parts: Parts
-): Effect.fn.Return<Submissions, never, NodeConfig | Telemetry> {
+): Effect.fn.Return<Submissions, never, NodeConfig | RaftEngine | Telemetry> {
   const { admit, group, leave, slow, timeoutOrElse } = parts
   const { counters } = yield* Telemetry
+  const { leftBehind } = yield* RaftEngine
   const { proposalTimeoutMillis } = yield* NodeConfig
   /** The appended writes of sessions that have neither a caller nor an outcome yet. */
   const orphans = new Map<string, AdmittedRequest>()
@@ -125,15 +130,28 @@ export const make = Effect.fnUntraced(function* (
           for (const [at, each] of queued.entries()) withdraw(each, answers[at] !== undefined)
         })
       })
-      const timedOut = () => {
-        const unknown = Result.fail(new ProposalTimedOut({ timeoutMillis: deadline.timeoutMillis }))
-        const late = Result.fail(deadline.failure())
+      const giveUp = (timeoutMillis: number, refusal: NotLeader) => {
+        const unknown = Result.fail(new ProposalTimedOut({ timeoutMillis }))
+        const late = Result.fail(refusal)
         counters.proposalTimeouts += answers.filter((answer) => answer === undefined).length
-        return Effect.succeed(
-          answers.map((answer, at) => answer ?? (queued[at]?.stage === "appended" ? unknown : late))
+        return answers.map(
+          (answer, at) => answer ?? (queued[at]?.stage === "appended" ? unknown : late)
         )
       }
-      return timeoutOrElse(wait, timedOut, deadline.remainingMillis())
+      const timedOut = () => Effect.succeed(giveUp(deadline.timeoutMillis, deadline.failure()))
+      const canRetry =
+        fiber.getRef(RemoteClient) && all.every(({ session }) => session !== undefined)
+      const waitOrLeave = canRetry
+        ? Effect.map(Effect.raceFirst(wait, leftBehind), (outcome) =>
+            typeof outcome === "string"
+              ? giveUp(
+                  Math.round(deadline.timeoutMillis - deadline.remainingMillis()),
+                  DiskWait.refusalOf(outcome)
+                )
+              : outcome
+          )
+        : wait
+      return timeoutOrElse(waitOrLeave, timedOut, deadline.remainingMillis())
     })
   return {
     propose: (submission) =>

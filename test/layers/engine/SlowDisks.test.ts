@@ -6,6 +6,7 @@ import * as Fiber from "effect/Fiber"
 import * as Layer from "effect/Layer"
 import * as TestClock from "effect/testing/TestClock"
 import type { LeaseId } from "../../../src/domain/Ids.ts"
+import type { SessionId } from "../../../src/domain/log/Request.ts"
 import * as NodeMemory from "../../../src/layers/node/NodeMemory.ts"
 import { MemoryDisk } from "../../../src/layers/storage/MemoryDisk.ts"
 import { NodeStatus } from "../../../src/services/node/NodeStatus.ts"
@@ -69,14 +70,13 @@ const setUp = Effect.fnUntraced(function* (seed = 1) {
     })
   )
   yield* inTime(at(leader, put))
-  const unready = (name: string) => Context.get(cluster.services(name), NodeStatus).read().unready
+  const statusOf = (name: string) => Context.get(cluster.services(name), NodeStatus).read()
   /** The members that were left behind during any `pass`. */
   const sentAway = new Set<string>()
   const pass = Effect.fnUntraced(function* (millis: number) {
     for (let passed = 0; passed < millis; passed += 50) {
       yield* Effect.andThen(TestClock.adjust(50), settled)
-      for (const name of cluster.openNames)
-        if (unready(name)?.detail.includes("disk")) sentAway.add(name)
+      for (const name of cluster.openNames) if (statusOf(name).isDiskStuck) sentAway.add(name)
     }
   })
   const written = { count: 0 }
@@ -89,7 +89,7 @@ const setUp = Effect.fnUntraced(function* (seed = 1) {
     )
   const term = () =>
     Math.max(...cluster.openNames.map((name) => cluster.engine(name).status().term))
-  return { ...parts, lines, pass, sentAway, slow, term, unready, writeAt, written }
+  return { ...parts, lines, pass, sentAway, slow, statusOf, term, writeAt, written }
 })
 
 describe.each([1_200, 4_000])("with commits of %i ms", (millis) => {
@@ -164,20 +164,20 @@ describe.each([
 
   it.effect("refuses the reads of clients, and is unready, until the disk returns", () =>
     Effect.gen(function* () {
-      const { at, lines, name, pass, sentAway, slow, unready } = yield* hung
+      const { at, lines, name, pass, sentAway, slow, statusOf } = yield* hung
       const detail = expect.stringContaining(`the disk that holds this node's ${part}`)
       const refusal = { _tag: "NotLeader", message: detail }
       const read = Effect.flip(at(name, overSocket(get())))
       expect(yield* inTime(read, 4_500)).toMatchObject(refusal)
       const own = yield* start(at(name, get()))
       yield* pass(5_000)
-      expect(unready(name)).toEqual({ reason: "NoLeader", detail })
+      expect(statusOf(name).unready).toEqual({ reason: "NoLeader", detail })
       expect(yield* inTime(read, 0)).toMatchObject(refusal)
       expect(yield* at(name, overSocket(get(true)))).toMatchObject({ value: key })
       expect(lines.of("DiskWaitLong")).toMatchObject([{ disk: part }])
       slow([name], 0, part)
       expect(yield* inTime(Fiber.join(own)), "the embedding program waits").toBeDefined()
-      expect(unready(name)).toBeUndefined()
+      expect(statusOf(name).unready).toBeUndefined()
       expect(yield* inTime(at(name, overSocket(get())))).toMatchObject({ value: key })
       expect([...sentAway]).toEqual([name])
     })
@@ -195,6 +195,43 @@ describe.each([
     })
   )
 })
+
+it.effect(
+  "a replaced leader gives a client's writes back early, and their retries apply once",
+  () =>
+    Effect.gen(function* () {
+      const { at, cluster, leader, pass, slow } = yield* setUp()
+      const sessionId = "2".repeat(32) as SessionId
+      const putAs = (sequence: number) =>
+        at(
+          leader,
+          overSocket(
+            KvStore.use((store) => store.put(key, key, { session: { sessionId, sequence } }))
+          )
+        )
+      yield* inTime(
+        at(
+          leader,
+          KvStore.use((store) => store.openSession(sessionId))
+        )
+      )
+      slow([leader], hangs)
+      const appended = yield* start(Effect.flip(putAs(1)))
+      yield* pass(100)
+      const queued = yield* start(Effect.flip(putAs(2)))
+      const withoutSession = yield* start(at(leader, overSocket(put)))
+      expect(yield* inTime(Fiber.joinAll([appended, queued]), 4_500)).toMatchObject([
+        { _tag: "ProposalTimedOut" },
+        { _tag: "NotLeader", isLate: true }
+      ])
+      expect(withoutSession.pollUnsafe()).toBeUndefined()
+      yield* inTime(Effect.andThen(putAs(1), putAs(2)), 500)
+      slow([leader], 0)
+      yield* inTime(Fiber.join(withoutSession))
+      const { revision } = (yield* inTime(at(cluster.readyLeader()!, get())))!
+      expect(revision, "the first put, two in the session, and one without").toBe(4)
+    })
+)
 
 it.effect.each([
   { name: "all disks hang", from: 0 },
