@@ -11,7 +11,10 @@
  * Proof: `test/layers/peer/Trust.test.ts`, `test/security/RemovedMember.test.ts`.
  */
 import * as Effect from "effect/Effect"
+import * as Fiber from "effect/Fiber"
+import * as FiberMap from "effect/FiberMap"
 import * as Option from "effect/Option"
+import type * as Scope from "effect/Scope"
 import type { MemberId, Pin } from "../../domain/Ids.ts"
 import type { PeerRefusedReason } from "../../domain/peer/Errors.ts"
 import type * as Handshake from "../../domain/peer/Handshake.ts"
@@ -22,6 +25,7 @@ import { type Decision, Newcomers } from "../../services/peer/Newcomers.ts"
 import type { Peer } from "../../services/peer/Transport.ts"
 import { type KeyPair, NodeIdentity } from "../../services/storage/NodeIdentity.ts"
 import { PeerKeys } from "../../services/storage/PeerKeys.ts"
+import * as RunningClock from "../runtime/RunningClock.ts"
 import type { PeerTable } from "./Table.ts"
 
 type Vouchers = ReadonlyArray<Signature.Signature>
@@ -58,6 +62,7 @@ export interface PeerTrust {
   /**
    * Stores the vouchers that the peer signed for this node. If storing them fails, the connection stays
    * open, because this node needs the vouchers only later, to present them to other peers.
+   * So the call does not wait for a slow disk, which would make the handshake time out.
    */
   readonly keep: (greeting: Handshake.Greeting, shown: Pin | undefined) => Effect.Effect<void>
 }
@@ -72,17 +77,21 @@ const refusals = {
 
 /** A node has at most two keys, so a welcome has at most two vouchers. */
 const vouchersPerWelcomeMax = 2
+/** How long a handshake waits for its vouchers to become durable. The write then goes on without it. */
+const keepMillisMax = 250
 
 const keyPairsOf = (identity: NodeIdentity["Service"] | undefined): ReadonlyArray<KeyPair> =>
   [identity, identity?.other].filter((pair) => pair !== undefined)
 
 export const make = Effect.fnUntraced(function* (
   table: () => PeerTable
-): Effect.fn.Return<PeerTrust, never, Boot> {
+): Effect.fn.Return<PeerTrust, never, Boot | Scope.Scope> {
   const { clusterId, incarnation, memberId } = yield* Boot
   const identity = Option.getOrUndefined(yield* Effect.serviceOption(NodeIdentity))
   const keys = Option.getOrUndefined(yield* Effect.serviceOption(PeerKeys))
   const newcomers = Option.getOrUndefined(yield* Effect.serviceOption(Newcomers))
+  /** At most one write waits for each peer. */
+  const writes = yield* FiberMap.make<Pin | undefined>()
   const storedPins = () => keys?.told() ?? new Map<Peer["id"], Pin>()
   const hasPins = () => table().isPinned || storedPins().size > 0
 
@@ -163,7 +172,10 @@ export const make = Effect.fnUntraced(function* (
         const valid = vouchers.slice(0, vouchersPerWelcomeMax).filter(isForThisNode)
         const isFromPeer = valid.some((voucher) => Signature.pinOf(voucher) === shown)
         if (keys === undefined || !isFromPeer) return Effect.void
-        return Effect.ignore(Effect.forEach(valid, keys.keep, { discard: true }))
+        const write = Effect.ignore(Effect.forEach(valid, keys.keep, { discard: true }))
+        return Effect.flatMap(FiberMap.run(writes, shown, write), (fiber) =>
+          Effect.asVoid(RunningClock.timeoutOption(Fiber.await(fiber), keepMillisMax))
+        )
       })
   }
 })

@@ -1,6 +1,7 @@
 /** SPEC §9: a node accepts a peer that claims to be a newer member only if a known member vouches for it. */
 import { describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
+import * as Latch from "effect/Latch"
 import * as Layer from "effect/Layer"
 import type * as Scope from "effect/Scope"
 import type { MembershipVerdict } from "../../../src/domain/members/MembershipVerdict.ts"
@@ -275,6 +276,20 @@ live(
       four.post.transport.setPeers([rowOfTwo, pinned(1, one.address.port)], configuration)
       yield* speaks(four, one)
     })
+)
+
+live("a node whose disk hangs still connects, and stores the voucher when the disk returns", () =>
+  Effect.gen(function* () {
+    const [stored, disk] = [keysOf(), yield* Latch.make()]
+    const keep: typeof stored.keep = (voucher) => disk.whenOpen(stored.keep(voucher))
+    const one = yield* openMember(1, { keyOf: 1, keys: keysOf() })
+    const four = yield* newer(one, { ...stored, keep })
+    one.post.transport.setPeers([pinned(4, four.address.port)], { ...allKnown, isPinned: true })
+    yield* speaks(four, one)
+    yield* disk.open
+    yield* until(() => stored.vouchers().length > 0)
+    expect(stored.vouchers()).toEqual([voucherOf(4, 1)])
+  })
 )
 
 live("a node stores only vouchers for its own key, and at most two from one handshake", () =>
