@@ -3,7 +3,11 @@ import { assert, describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
 import { ClusterOperations, encryptEverything, KvStore, runProcedure } from "../../../src/client.ts"
+import * as Endpoint from "../../../src/domain/Endpoint.ts"
+import { MembershipChangeInProgress } from "../../../src/domain/members/Errors.ts"
+import * as RpcClientSocket from "../../../src/layers/client/RpcClientSocket.ts"
 import * as KekProviderNone from "../../../src/layers/encryption/KekProviderNone.ts"
+import * as EncryptEverything from "../../../src/layers/procedures/EncryptEverything.ts"
 import { servedNode, servedNodeAt } from "../../support/ServedNode.ts"
 import { clientAt, nameOf, stopAt } from "../operations/Program.ts"
 
@@ -48,6 +52,25 @@ describe("encryptEverything", () => {
           rewrite: { wasAlreadyBegun: true }
         })
       })
+  )
+
+  it.live("waits for the membership changes that replace the node keys", () =>
+    Effect.gen(function* () {
+      const client = yield* RpcClientSocket.connect(Endpoint.parse((yield* servedNode).address)!)
+      const refusedOnce = <A, E>(request: Effect.Effect<A, E>) => {
+        const refusals = [Effect.fail(new MembershipChangeInProgress({}))]
+        return Effect.suspend(
+          (): Effect.Effect<A, E | MembershipChangeInProgress> => refusals.pop() ?? request
+        )
+      }
+      const procedure = EncryptEverything.make({
+        ...client,
+        cutoverDryRun: refusedOnce(client.cutoverDryRun),
+        enableRaftEnvelope: refusedOnce(client.enableRaftEnvelope),
+        rewrite: refusedOnce(client.rewrite)
+      })
+      expect((yield* runProcedure(procedure)).isClean).toBe(true)
+    })
   )
 
   it.live("fails with a typed error and changes nothing if a node has no KEK", () =>
