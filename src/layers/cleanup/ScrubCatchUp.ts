@@ -77,14 +77,13 @@ export const make: Effect.Effect<
       progress = progressNow()
       return progress > previous
     }
-    const attempt = RunningClock.timeoutOrElse(untilApplied, {
+    const timeOut = RunningClock.timeoutOrElse(Effect.never, {
       duration: beforeMillisMax,
       orElse: () => notDone("behind")
     })
-    return Effect.retry(attempt, {
-      while: ({ _tag }) => _tag === "ScrubNotDone" && hasAdvanced(),
-      times: retriesMax
-    })
+    // One read spans all these waits. On slow disks, each new read could outlast its wait again.
+    const stall = Effect.retry(timeOut, { while: hasAdvanced, times: retriesMax })
+    return Effect.raceFirst(untilApplied, stall)
   })
 
   /** Measures the backlog until it meets the goal or stops shrinking. Returns whether it meets the goal. */

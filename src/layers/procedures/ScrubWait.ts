@@ -50,7 +50,7 @@ export function textOf({ fallingBehind, nodeNames, waitsFor }: Waiting): string 
     quorum: "a leader, which needs a majority of the voters",
     answer: `an answer from ${names}`,
     catchUp: `${names} to catch up with the leader`,
-    readers: `the removal of the old state file of ${names}, which a backup, an audit or a snapshot transfer can delay`,
+    readers: `the removal of the old state file of ${names}, which a slow disk, a backup, an audit or a snapshot transfer can delay`,
     otherScrub: `another scrub, which is running on ${names}`,
     earlierRequest: `${names} to end the scrub of an earlier attempt, whose connection was lost`
   }

@@ -7,6 +7,7 @@ import * as TestClock from "effect/testing/TestClock"
 import { keyIdOf } from "../../../src/domain/audit/EntrySealing.ts"
 import type { LogIndex } from "../../../src/domain/Ids.ts"
 import * as Position from "../../../src/domain/raft/Position.ts"
+import * as ScrubCatchUp from "../../../src/layers/cleanup/ScrubCatchUp.ts"
 import { MemoryDisk } from "../../../src/layers/storage/MemoryDisk.ts"
 import { Scrub } from "../../../src/services/cleanup/Scrub.ts"
 import { EncryptionAdmin } from "../../../src/services/encryption/EncryptionAdmin.ts"
@@ -210,5 +211,23 @@ describe("a scrub, which rewrites a node's files to remove old plaintext,", () =
         yield* inTime(cluster.on("n1", Effect.andThen(ready, renewal)))
         expect(remaining.length === 0).toBe(isPrompt)
       })
+  )
+
+  it.effect("waits for a read index of 40 s, as long as its node applies entries", () =>
+    Effect.gen(function* () {
+      yield* inTime(sealed)
+      const engine = yield* RaftEngine
+      const readIndex = Effect.delay(engine.readIndex, 40_000)
+      const { before } = yield* Effect.provideService(ScrubCatchUp.make, RaftEngine, {
+        ...engine,
+        readIndex
+      })
+      const waiting = yield* start(before)
+      for (let step = 0; step < 5; step++) {
+        yield* inTime(put("k", `${step}`))
+        yield* TestClock.adjust(10_000)
+      }
+      expect(waiting.pollUnsafe()?._tag).toBe("Success")
+    }).pipe(Effect.provide(memoryNode({ disk: new MemoryDisk() })))
   )
 })

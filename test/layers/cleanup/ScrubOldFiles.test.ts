@@ -47,11 +47,15 @@ const encrypted = Effect.gen(function* () {
 })
 
 /** Scrubs with a state store whose removal of old states is replaced by `removal`. */
-const scrubWith = (removal: StateStore["Service"]["removeOld"]) =>
+const scrubWith = (removal: StateStore["Service"]["removeOld"], copyMillis = 0) =>
   Effect.flatMap(StateStore, (store) =>
     scrub.pipe(
       Effect.provide(Layer.fresh(ScrubLive.layer)),
-      Effect.provideService(StateStore, { ...store, removeOld: removal })
+      Effect.provideService(StateStore, {
+        ...store,
+        removeOld: removal,
+        stage: Effect.delay(store.stage, copyMillis)
+      })
     )
   )
 
@@ -96,6 +100,16 @@ describe("the old state file after a scrub", () => {
       expect(refused).toMatchObject({ _tag: "ScrubNotDone", reason: "disk" })
       expect(refused.message).toContain("read-only")
       expect(yield* inTime(get("a"))).toBe("sealed")
+    }).pipe(Effect.provide(memoryNode({ disk: new MemoryDisk() })))
+  )
+
+  it.effect("may take longer to remove on a disk that made the copy slow", () =>
+    Effect.gen(function* () {
+      yield* inTime(encrypted)
+      const waiting = yield* start(scrubWith(Effect.sleep(70_000), 20_000))
+      for (let step = 0; step < 200 && waiting.pollUnsafe() === undefined; step++)
+        yield* TestClock.adjust(1_000)
+      expect((yield* inTime(Fiber.join(waiting))).wasClean).toBe(false)
     }).pipe(Effect.provide(memoryNode({ disk: new MemoryDisk() })))
   )
 
