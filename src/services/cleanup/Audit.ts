@@ -19,5 +19,7 @@ export class Audit extends Context.Service<
      * Returns false if no leader confirms the commit index within `NodeConfig.surveyTimeoutMillis`.
      */
     readonly confirmed: Effect.Effect<boolean>
+    /** Like `confirmed`, but waits up to 30 s longer while a leader is known, because disks can be slow. */
+    readonly confirmedPatiently: Effect.Effect<boolean>
   }
 >()("sealog/Audit") {}
