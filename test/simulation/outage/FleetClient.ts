@@ -2,19 +2,12 @@
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Fiber from "effect/Fiber"
-import * as Layer from "effect/Layer"
 import * as Result from "effect/Result"
 import * as Failure from "../../../src/domain/api/Failure.ts"
 import type { PayloadOf } from "../../../src/domain/api/Operations.ts"
-import * as Limits from "../../../src/domain/Limits.ts"
-import * as ClientServices from "../../../src/layers/client/ClientServices.ts"
-import { ClientTransport } from "../../../src/layers/client/ClientTransport.ts"
-import * as Endpoints from "../../../src/layers/client/Endpoints.ts"
-import * as LeaderWay from "../../../src/layers/client/LeaderWay.ts"
-import * as LocksLive from "../../../src/layers/locks/LocksLive.ts"
 import * as Kv from "../../../src/layers/program/Kv.ts"
 import { KvCompare, KvOperation } from "../../../src/layers/program/KvParts.ts"
-import * as Connection from "../../../src/layers/wire/Connection.ts"
+import type * as Connection from "../../../src/layers/wire/Connection.ts"
 import { Locks } from "../../../src/services/locks/Locks.ts"
 import type { KvStore } from "../../../src/services/requests/KvStore.ts"
 import { identityOf } from "../../support/NodeIdentities.ts"
@@ -70,34 +63,20 @@ export class FleetClient {
     this.parts = parts
   }
 
-  /** The services of `SealogClient.layer` and `SealogLocks.layer`, over simulated sockets. */
   get layer() {
-    const endpoints = this.nodes.map((host) => ({ host, port: 1 }))
-    const open: typeof Connection.open = (endpoint, _, options) => {
-      const node = endpoint.split(":")[0]!
-      return Effect.map(
-        Connection.open(endpoint, this.parts.sockets.connect(node, pin), options),
-        (connection): Connection.RpcConnection => {
-          let observed: Connection.Rpc | undefined
-          const ask: typeof connection.ask = (call) =>
-            connection.ask((rpc) => {
-              observed ??= this.observed(rpc, node)
-              return call(observed)
-            })
-          return { ...connection, ask }
-        }
-      )
-    }
-    const transport = Effect.gen(function* () {
-      const way = yield* Endpoints.make(endpoints, { open })
-      const leaderWay = yield* LeaderWay.make(way, endpoints, { open })
-      return { way, leaderWay, deadlineMillis: Limits.retryMillisDefault }
+    return this.parts.sockets.clientOf(this.nodes, {
+      caller: { _tag: "Client", pin },
+      locks: { ttl: lockTtl },
+      observe: (connection, node) => {
+        let observed: Connection.Rpc | undefined
+        const ask: typeof connection.ask = (call) =>
+          connection.ask((rpc) => {
+            observed ??= this.observed(rpc, node)
+            return call(observed)
+          })
+        return { ...connection, ask }
+      }
     })
-    return LocksLive.layer({ ttl: lockTtl }).pipe(
-      Layer.provideMerge(ClientServices.layer),
-      Layer.provide(Layer.effect(ClientTransport, transport)),
-      Layer.fresh
-    )
   }
 
   /** Makes this many writes at once, each of a kind that the seed chooses. */

@@ -10,10 +10,17 @@ import * as Queue from "effect/Queue"
 import * as Socket from "effect/socket/Socket"
 import { SocketServer } from "effect/socket/SocketServer"
 import type { Caller } from "../../../src/domain/access/AccessPolicy.ts"
-import type { MemberId, Pin } from "../../../src/domain/Ids.ts"
+import type { MemberId } from "../../../src/domain/Ids.ts"
+import * as Limits from "../../../src/domain/Limits.ts"
 import * as InvitationsLive from "../../../src/layers/admission/InvitationsLive.ts"
+import * as PeerAddressUpdate from "../../../src/layers/admission/PeerAddressUpdate.ts"
+import * as ClientServices from "../../../src/layers/client/ClientServices.ts"
+import { ClientTransport } from "../../../src/layers/client/ClientTransport.ts"
+import * as Endpoints from "../../../src/layers/client/Endpoints.ts"
+import * as LeaderWay from "../../../src/layers/client/LeaderWay.ts"
 import * as MemberConnectionSocket from "../../../src/layers/front/MemberConnectionSocket.ts"
 import * as NodeFront from "../../../src/layers/front/NodeFront.ts"
+import * as LocksLive from "../../../src/layers/locks/LocksLive.ts"
 import { ClientConnections } from "../../../src/layers/rpc/ClientConnections.ts"
 import { ConnectionKind } from "../../../src/layers/rpc/ConnectionKind.ts"
 import * as DirectServer from "../../../src/layers/rpc/DirectServer.ts"
@@ -22,6 +29,7 @@ import * as ServerSocket from "../../../src/layers/rpc/ServerSocket.ts"
 import type * as Dial from "../../../src/layers/socket/Dial.ts"
 import * as DuplexSocket from "../../../src/layers/socket/DuplexSocket.ts"
 import { PeerRequests, layer as peerRequests } from "../../../src/layers/socket/PeerRequests.ts"
+import * as Connection from "../../../src/layers/wire/Connection.ts"
 import { PeerAddress } from "../../../src/services/admission/PeerAddress.ts"
 import { RequestCaller } from "../../../src/services/rpc/RequestCaller.ts"
 import { SwappedLayers, swap } from "../../support/SwappedLayers.ts"
@@ -38,6 +46,17 @@ const backlogMax = 512
 interface Visitor {
   readonly socket: SimulatedSocket
   readonly caller: Caller
+  readonly kind: "client" | "member"
+}
+
+interface ClientOptions {
+  readonly caller: Caller
+  readonly locks?: Parameters<typeof LocksLive.layer>[0]
+  /** Wraps each connection that the client opens. */
+  readonly observe?: (
+    connection: Connection.RpcConnection,
+    node: string
+  ) => Connection.RpcConnection
 }
 
 interface Listener {
@@ -75,14 +94,37 @@ export class SocketNetwork {
     )
     return Layer.effectDiscard(Effect.orDie(server)).pipe(
       Layer.provide(NodeFront.layerOver(members)),
-      Layer.provide(InvitationsLive.layer()),
+      Layer.provide([
+        InvitationsLive.layer(),
+        this.world.program.founding ? PeerAddressUpdate.layer : Layer.empty
+      ]),
       Layer.provide(Layer.succeed(PeerAddress, { address, listen: address }))
     )
   }
 
-  /** Connects a client. No cut affects its link. */
-  connect(name: string, pin: Pin): Dial.Connect {
-    return this.dial(undefined, name, { _tag: "Client", pin })
+  /**
+   * The services of `SealogClient.layer` and `SealogLocks.layer`, for a client that tries `nodes` in their
+   * order. No cut affects its links.
+   */
+  clientOf(nodes: ReadonlyArray<string>, { caller, locks, observe }: ClientOptions) {
+    const endpoints = nodes.map((host) => ({ host, port: 1 }))
+    const open: typeof Connection.open = (endpoint, _, options) => {
+      const node = endpoint.split(":")[0]!
+      return Effect.map(
+        Connection.open(endpoint, this.dial(undefined, node, caller), options),
+        (connection) => observe?.(connection, node) ?? connection
+      )
+    }
+    const transport = Effect.gen(function* () {
+      const way = yield* Endpoints.make(endpoints, { open })
+      const leaderWay = yield* LeaderWay.make(way, endpoints, { open })
+      return { way, leaderWay, deadlineMillis: Limits.retryMillisDefault }
+    })
+    return LocksLive.layer(locks).pipe(
+      Layer.provideMerge(ClientServices.layer),
+      Layer.provideMerge(Layer.effect(ClientTransport, transport)),
+      Layer.fresh
+    )
   }
 
   /** Closes the node's sockets, as the kernel does for a killed process. */
@@ -112,7 +154,8 @@ export class SocketNetwork {
       const ends = [dialler?.processor ?? outside, processor] as const
       const [near, far] = SimulatedSocket.pair({ sim, isUp }, ends)
       this.sockets.push([from, near], [to, far])
-      Queue.offerUnsafe(listener.visitors, { socket: far, caller })
+      const kind = from === undefined ? "client" : "member"
+      Queue.offerUnsafe(listener.visitors, { socket: far, caller, kind })
       return near.asNetSocket
     })
   }
@@ -128,9 +171,8 @@ export class SocketNetwork {
       const visitors = yield* Queue.bounded<Visitor>(backlogMax)
       this.listeners.set(name, { visitors, budgets: yield* ResponseBudget.NodeBudgets })
       for (;;) {
-        const { caller, socket } = yield* Queue.take(visitors)
+        const { caller, kind, socket } = yield* Queue.take(visitors)
         const { reader } = yield* DuplexSocket.make(Effect.succeed(socket.asNetSocket))
-        const kind = caller._tag === "Client" ? "client" : "member"
         yield* accept(socket.asNetSocket, kind, (writerOf) => {
           const writer = Effect.succeed(writerOf(socket.asNetSocket))
           const serving = withRoom(withDirectPath(Socket.make({ reader, writer }), serve))
