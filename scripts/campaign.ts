@@ -1,7 +1,7 @@
 /**
- * `npm run -s campaign -- --minutes N`: runs the simulator, lives of a node, narrow links, the nemesis, power
- * losses, the fuzzer and planted bugs in turn until the time is up. A random search gets a new seed in each
- * turn.
+ * `npm run -s campaign -- --minutes N`: runs the simulator, lives of a node, narrow links, slow disks, the
+ * nemesis, power losses, the fuzzer and planted bugs in turn until the time is up. A random search gets a new
+ * seed in each turn.
  *
  * A turn that has started runs to its end, which can take some minutes. A failed turn prints all its output,
  * with the seed and the command that repeats it. The last line is `turns N, failed N`. The exit code is 0
@@ -31,6 +31,7 @@ const turns: ReadonlyArray<() => Turn> = [
   () => ["simulate", "--seeds", "100", ...workers],
   () => ["life", "--seeds", "8"],
   () => ["narrow-links", "--seeds", "20"],
+  () => ["slow-disks", "--seeds", "40"],
   () => ["sealing-bugs"],
   () => ["nemesis", "--episodes", "1"],
   () => ["power-loss", "--images", "60"],
