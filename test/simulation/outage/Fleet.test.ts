@@ -47,7 +47,7 @@ it("the simulator reports nodes that hold a write for several time-outs", {
   const missing = new Set(["unanswered", "overdue", "stalled"])
   const settings = { proposalTimeoutMillis: 4 * defaults.proposalTimeoutMillis }
   for (let round = 0; round < 10 && missing.size > 0; round++) {
-    const seed = round * faultKinds.length + faultKinds.indexOf("stalledDisk")
+    const seed = round * faultKinds.length + faultKinds.indexOf("cutOffLeader")
     for (const text of simulate(seed, settings).violations) missing.delete(text.split(":")[0]!)
   }
   expect([...missing]).toEqual([])
