@@ -3,7 +3,7 @@
  *
  * A slow member still gives its leader signs of life. A member whose disk hangs while the others go on is
  * *left behind*, and sends its clients to them. A wait is a hang only if it is much longer than the member's
- * previous write, and than the time that the others needed. So a steadily slow disk sends no client away.
+ * previous one, and than the time that the others needed. So a steadily slow disk sends no client away.
  * Proof: `test/domain/engine/DiskWait.test.ts`, `test/layers/engine/SlowDisks.test.ts`.
  */
 import type { LogIndex, MemberId, Term } from "../Ids.ts"
@@ -44,6 +44,10 @@ export class DiskWait {
   private readonly tickMillis: number
   private readonly isAwaited = { log: false, state: false }
   private ticks = 0
+  /** The round's wait when the present wait for each disk began. */
+  private readonly beganAtMillis = { log: 0, state: 0 }
+  /** The longest recent wait for the state. Most rounds do not wait for it, so this fades with time. */
+  private stateMillis = 0
   /** The wait at which the others had committed an entry without this member. */
   private passedAtMillis: number | undefined = undefined
   /** The most telling message of a leader in this tick. */
@@ -78,11 +82,14 @@ export class DiskWait {
 
   began(disk: Disk): void {
     this.isAwaited[disk] = true
+    this.beganAtMillis[disk] = this.millis
   }
 
   ended(disk: Disk): void {
     this.isAwaited[disk] = false
-    if (disk === "log") this.writeMillis = Math.min(this.millis, slowMillisMax)
+    const millis = Math.min(this.millis - this.beganAtMillis[disk], slowMillisMax)
+    if (disk === "log") this.writeMillis = millis
+    else this.stateMillis = Math.max(this.stateMillis, millis)
   }
 
   /** Call this when a message arrives, before it enters the inbox. */
@@ -96,7 +103,10 @@ export class DiskWait {
   tick(standing: () => Standing): Message | undefined {
     const { disk, news } = this
     this.news = undefined
-    if (disk === undefined) return undefined
+    if (disk === undefined) {
+      this.stateMillis = Math.max(0, this.stateMillis - this.tickMillis)
+      return undefined
+    }
     this.ticks += 1
     if (news === undefined || this.millis === 0) return undefined
     const { id, term, unstoredIndex } = standing()
@@ -112,7 +122,8 @@ export class DiskWait {
   /** How long a commit takes at present. While the others cannot commit either, no wait is too long. */
   private get usualMillis(): number {
     if (this.passedAtMillis === undefined) return Number.POSITIVE_INFINITY
-    return Math.min(Math.max(this.passedAtMillis, this.writeMillis), slowMillisMax)
+    const ownMillis = Math.max(this.writeMillis, this.isAwaited.state ? this.stateMillis : 0)
+    return Math.min(Math.max(this.passedAtMillis, ownMillis), slowMillisMax)
   }
 }
 
@@ -120,6 +131,8 @@ export class DiskWait {
 export const detailOf = (disk: Disk): string =>
   `the disk that holds this node's ${disk} does not complete a write, and the other members go on without it`
 
-/** What such a member tells its clients. The clients of every release then try another member. */
+export const isDetail = (detail: string): boolean => detail === detailOf("log") || detail === detailOf("state")
+
+/** What such a member tells its clients. They then try another member. */
 export const refusalOf = (disk: Disk): NotLeader =>
   new NotLeader({ leader: undefined, isLate: true, detail: `${detailOf(disk)}; use one of them` })

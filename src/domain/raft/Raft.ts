@@ -116,8 +116,8 @@ export class Raft {
    * Starts to hand the leadership to a voter. A failed transfer reports no error, so check which member is
    * the next leader.
    */
-  transferLeadership(transferee: MemberId): void {
-    requestTransfer(this.state, transferee)
+  transferLeadership(transferee: MemberId, extraTicks = 0): void {
+    requestTransfer(this.state, transferee, extraTicks)
   }
 
   /**

@@ -177,7 +177,7 @@ const makeConnections = Effect.fnUntraced(function* (
   // A balancer can lead to a dead machine. A second attempt then need not wait for the first to time out.
   const placeCount = Math.max(endpoints.length, isBalanced ? 2 : 1)
   const targetAt = (place: number): Target.Target => endpoints[place % endpoints.length]!
-  const options = placeCount === 1 ? {} : { pingMillis }
+  const options = placeCount === 1 ? {} : { hasOthers: true, pingMillis }
   let current = 0
 
   const openOf = (place: number) => {

@@ -181,6 +181,7 @@ const openIfLeader = Effect.fnUntraced(function* (
   const scope = yield* Scope.fork(yield* Effect.scope)
   const close = Scope.close(scope, Exit.void)
   const connection = yield* open(Target.format(target), Endpoints.wayTo(target, credentials), {
+    hasOthers: true,
     pingMillis: Endpoints.pingMillis
   }).pipe(
     Scope.provide(scope),

@@ -64,7 +64,7 @@ const make = Effect.fnUntraced(function* ({ isPatient }: { readonly isPatient: b
       )
     })
     // This effect retries the watch until the deadline. If an attempt receives a response before it fails,
-    // the retries start over with a new deadline. So they do while the node waits for its disk.
+    // the retries start over with a new deadline.
     const watchAcrossNodes: Effect.Effect<void, WatchFailure> = Effect.suspend(() =>
       Effect.flatMap(RetrySchedule.until(deadlineMillis), (schedule) =>
         ask.pipe(
@@ -72,12 +72,11 @@ const make = Effect.fnUntraced(function* ({ isPatient }: { readonly isPatient: b
             schedule,
             while: (failure) => !hasResponse && FailureMeaning.isTemporary(failure)
           }),
-          Effect.catch((failure) => {
-            if (hasResponse && FailureMeaning.isTemporary(failure)) return watchAcrossNodes
-            return hasBegun && FailureMeaning.isLate(failure)
-              ? Effect.delay(watchAcrossNodes, RetrySchedule.pauseMillis.max)
+          Effect.catch((failure) =>
+            hasResponse && FailureMeaning.isTemporary(failure)
+              ? watchAcrossNodes
               : Effect.fail(ClientFailure.ofQuestion(failure))
-          })
+          )
         )
       )
     )

@@ -419,8 +419,10 @@ export class Driver {
     if (this.transfer.isPending) return fail("inProgress")
     const answer = (result: Result.Result<void, TransferFailed | NodeStopped>) =>
       resume(Effect.fromResult(result))
-    raft.transferLeadership(to)
-    this.transfer.begin(to, { ticksMax: settings.electionTicks, answer })
+    // The successor may have to finish a write, store the remaining entries, and then store its new term.
+    const extraTicks = Math.floor((3 * this.diskWait.writeMillis) / settings.tickMillis)
+    raft.transferLeadership(to, extraTicks)
+    this.transfer.begin(to, { ticksMax: settings.electionTicks + extraTicks, answer })
   }
 
   private observe(): void {

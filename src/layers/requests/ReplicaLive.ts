@@ -29,7 +29,7 @@ import {
   type ReplicaReadFailure,
   type ReplicaWriteFailure
 } from "../../services/requests/Replica.ts"
-import { RemoteClient } from "../../services/rpc/RemoteClient.ts"
+import * as ClientChoice from "../../services/rpc/ClientChoice.ts"
 import { UnprovenRequest } from "../../services/rpc/UnprovenRequest.ts"
 import type { RaftLogStore } from "../../services/storage/RaftLogStore.ts"
 import type { StateStore } from "../../services/storage/StateStore.ts"
@@ -63,7 +63,7 @@ export const make = Effect.gen(function* () {
   const sendAway = Effect.flatMap(engine.leftBehind, (disk) => DiskWait.refusalOf(disk))
   const readIndexOrAway = Effect.raceFirst(sendAway, engine.readIndex)
   const readIndex = Effect.withFiber((fiber) =>
-    fiber.getRef(RemoteClient) ? readIndexOrAway : engine.readIndex
+    ClientChoice.canLeave(fiber) ? readIndexOrAway : engine.readIndex
   )
   const awaitReadIndex = timeoutOrElse(readIndex, () =>
     Effect.fail(new ProposalTimedOut({ timeoutMillis }))

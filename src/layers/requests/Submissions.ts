@@ -19,7 +19,7 @@ import type { SessionSequence } from "../../domain/log/Request.ts"
 import { RaftEngine } from "../../services/engine/RaftEngine.ts"
 import { NodeConfig } from "../../services/node/NodeConfig.ts"
 import type { ProposeFailure } from "../../services/requests/Coordinator.ts"
-import { RemoteClient } from "../../services/rpc/RemoteClient.ts"
+import * as ClientChoice from "../../services/rpc/ClientChoice.ts"
 import { Telemetry } from "../../services/telemetry/Telemetry.ts"
 import type { SharedTimeout } from "../runtime/SharedTimeout.ts"
 import * as WriteDeadline from "../runtime/WriteDeadline.ts"
@@ -140,7 +140,7 @@ export const make = Effect.fnUntraced(function* (
       }
       const timedOut = () => Effect.succeed(giveUp(deadline.timeoutMillis, deadline.failure()))
       const canRetry =
-        fiber.getRef(RemoteClient) && all.every(({ session }) => session !== undefined)
+        ClientChoice.canLeave(fiber) && all.every(({ session }) => session !== undefined)
       const waitOrLeave = canRetry
         ? Effect.map(Effect.raceFirst(wait, leftBehind), (outcome) =>
             typeof outcome === "string"

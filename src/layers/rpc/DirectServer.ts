@@ -22,7 +22,7 @@ import { AuthMiddleware } from "../../domain/api/AccessApi.ts"
 import * as DirectMessage from "../../domain/api/DirectMessage.ts"
 import type { FailureOf, PayloadOf, SuccessOf } from "../../domain/api/Operations.ts"
 import { SealogApi } from "../../domain/api/SealogApi.ts"
-import { RemoteClient } from "../../services/rpc/RemoteClient.ts"
+import * as ClientChoice from "../../services/rpc/ClientChoice.ts"
 import { RequestCaller } from "../../services/rpc/RequestCaller.ts"
 import { SocketWriter } from "../socket/Writer.ts"
 import * as DirectReader from "../wire/DirectReader.ts"
@@ -178,6 +178,7 @@ export const makeOnSocket = Effect.map(make, (open) =>
     // A member names the original caller in a header, and a direct message has no headers.
     if ((yield* ConnectionKind) === "member") return yield* serveRpc(socket)
     const writer = yield* socket.writer
+    const choice = { hasOthers: false }
     const connection = open(writer.write, (bytes) => {
       if (!(writer instanceof SocketWriter && writer.isFree)) return false
       writer.post(bytes)
@@ -187,14 +188,14 @@ export const makeOnSocket = Effect.map(make, (open) =>
       const { pull, upgrade } = yield* socket.reader
       yield* Effect.addFinalizer(() => connection.close)
       const receive = connection.receiverWith(
-        Context.add(yield* Effect.context<never>(), RemoteClient, true)
+        Context.add(yield* Effect.context<never>(), ClientChoice.Current, choice)
       )
       return { pull: DirectReader.pullOf(pull, receive), upgrade }
     })
     const serving = serveRpc(Socket.make({ reader, writer: socket.writer }))
     return yield* serving.pipe(
       Effect.provideService(Current, connection),
-      Effect.provideService(RemoteClient, true)
+      Effect.provideService(ClientChoice.Current, choice)
     )
   }, Effect.scoped)
 )

@@ -6,6 +6,7 @@
  * Proof: `test/layers/front/ForwardingAddressee.test.ts`, `test/layers/front/Forwarding.test.ts`,
  * `test/layers/rpc/RpcSocket.test.ts`.
  */
+import * as ClientChoice from "../../services/rpc/ClientChoice.ts"
 import * as Effect from "effect/Effect"
 import type * as Headers from "effect/http/Headers"
 import type { Caller } from "../../domain/access/Caller.ts"
@@ -55,6 +56,10 @@ const keepLocalIfFromMember = <A, E, R>(request: Effect.Effect<A, E, R>): Effect
     kind === "member" ? Effect.provideService(request, ForwardedRequest, true) : request
   )
 
+const noteOthers = Effect.map(ClientChoice.Current, (choice) => {
+  if (choice !== undefined) choice.hasOthers = true
+})
+
 export const make = Effect.gen(function* () {
   const drain = yield* RpcDrain
   const refusalOf = yield* makeRefusalOf
@@ -87,8 +92,9 @@ export const make = Effect.gen(function* () {
   return {
     serve: <A, E, R>(
       { headers }: RequestMetadata,
-      request: Effect.Effect<A, E, R>
+      work: Effect.Effect<A, E, R>
     ): Effect.Effect<A, Exclude<E, AccessDenied> | NodeStopped | NotLeader, R> => {
+      const request = headers[ClientChoice.headerName] === undefined ? work : Effect.andThen(noteOthers, work)
       const mark = headers[ForwardedHeader.name]
       if (mark === undefined) return withNodeName(unlessRefused(keepLocalIfFromMember(request)))
       if (mark !== ownMark) return notLeader

@@ -5,6 +5,8 @@
  * Only a few responses are sent before the client acknowledges them (`StreamWindow`), so a slow client costs
  * little memory. Proof: `test/contracts/Watch.ts`, `test/e2e/Watch.test.ts`.
  */
+import * as DiskWait from "../../domain/engine/DiskWait.ts"
+import * as ClientChoice from "../../services/rpc/ClientChoice.ts"
 import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
 import type * as Pull from "effect/Pull"
@@ -80,14 +82,17 @@ const makeWatchEnd = Effect.gen(function* () {
   const { current } = yield* AccessAdmin
   const status = yield* NodeStatus
   const { draining } = yield* RpcDrain
-  /** The waiting watchers. A `Set` is used because each change can add and remove thousands of watchers. */
-  const watchers = new Set<(failure: WatchEnd) => void>()
+  /** The waiting watchers, and whether each can leave. Each change can add and remove thousands of them. */
+  const watchers = new Map<(failure: WatchEnd) => void, boolean>()
   let failure: WatchEnd | undefined
+  /** False while only a disk hangs, for which a watcher without another member waits. */
+  let isForAll = true
   let isStopping = false
-  const end = (reason: NodeStopped | NotLeader) => {
+  const end = (reason: NodeStopped | NotLeader, endsAll = true) => {
+    isForAll = endsAll
     const watchEnd = Effect.fail(reason)
     failure = watchEnd
-    for (const resumeWatcher of [...watchers]) resumeWatcher(watchEnd)
+    for (const [resumeWatcher, canLeave] of [...watchers]) if (isForAll || canLeave) resumeWatcher(watchEnd)
   }
   const stopping = Effect.catch(draining, (reason) =>
     Effect.sync(() => {
@@ -103,25 +108,27 @@ const makeWatchEnd = Effect.gen(function* () {
       Effect.flatten(stillAllowed),
       Effect.suspend(() => watchEnd)
     )
-    for (const resume of [...watchers]) resume(recheck as WatchEnd)
+    for (const resume of [...watchers.keys()]) resume(recheck as WatchEnd)
   }
   const checkStatus = Effect.sync(() => {
     const unready = unreadyOf(status)
     judgeAgain()
     if (isStopping) return
     if (unready === undefined) failure = undefined
-    else end(new NotLeader({ leader: undefined, detail: unready.detail }))
+    else end(new NotLeader({ leader: undefined, detail: unready.detail }), !DiskWait.isDetail(unready.detail))
   })
   yield* Effect.forkScoped(stopping)
   yield* Periodic.forever("watch checks", Effect.andThen(checkStatus, Effect.sleep(checkMillis)))
-  const watchEnd: WatchEnd = Effect.callback<never, NodeStopped | NotLeader>((resume) => {
-    if (failure !== undefined) return resume(failure)
-    const resumeWatcher = (outcome: WatchEnd) => {
-      watchers.delete(resumeWatcher)
-      resume(outcome)
-    }
-    watchers.add(resumeWatcher)
-    return Effect.sync(() => watchers.delete(resumeWatcher))
-  })
+  const waitAs = (canLeave: boolean): WatchEnd =>
+    Effect.callback<never, NodeStopped | NotLeader>((resume) => {
+      if (failure !== undefined && (isForAll || canLeave)) return resume(failure)
+      const resumeWatcher = (outcome: WatchEnd) => {
+        watchers.delete(resumeWatcher)
+        resume(outcome)
+      }
+      watchers.set(resumeWatcher, canLeave)
+      return Effect.sync(() => watchers.delete(resumeWatcher))
+    })
+  const watchEnd: WatchEnd = Effect.withFiber((fiber) => waitAs(ClientChoice.canLeave(fiber)))
   return watchEnd
 })

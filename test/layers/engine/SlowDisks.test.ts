@@ -12,7 +12,7 @@ import { MemoryDisk } from "../../../src/layers/storage/MemoryDisk.ts"
 import { NodeStatus } from "../../../src/services/node/NodeStatus.ts"
 import { KvStore } from "../../../src/services/requests/KvStore.ts"
 import { Leases } from "../../../src/services/requests/Leases.ts"
-import { RemoteClient } from "../../../src/services/rpc/RemoteClient.ts"
+import * as ClientChoice from "../../../src/services/rpc/ClientChoice.ts"
 import { RaftLogStore } from "../../../src/services/storage/RaftLogStore.ts"
 import { StateStore } from "../../../src/services/storage/StateStore.ts"
 import { settled, start } from "../../support/Fibers.ts"
@@ -53,7 +53,7 @@ const stores: typeof NodeMemory.stores = (options) => {
 const key = Buffer.from("key")
 const put = KvStore.use((store) => store.put(key, key))
 const get = (stale = false) => KvStore.use((store) => store.get(key, { stale }))
-const overSocket = Effect.provideService(RemoteClient, true)
+const withOthers = Effect.provideService(ClientChoice.Current, { hasOthers: true })
 
 const setUp = Effect.fnUntraced(function* (seed = 1) {
   const lines = new LogLines()
@@ -112,6 +112,18 @@ describe.each([1_200, 4_000])("with commits of %i ms", (millis) => {
       })
   )
 
+  it.effect("a leader hands over beside a writer, in one election", () =>
+    Effect.gen(function* () {
+      const { cluster, followers, leader, pass, slow, term, writeAt } = yield* setUp()
+      const before = term()
+      slow(founders, millis)
+      yield* writeAt(leader)
+      yield* pass(2.5 * millis)
+      yield* inTime(cluster.engine(leader).transferLeadership(cluster.memberId(followers[0])))
+      expect([cluster.leader(), term()]).toEqual([followers[0], before + 1])
+    })
+  )
+
   it.effect.each([
     { name: "all disks are slow", shares: [1, 1, 1] },
     { name: "only its own disk is fast", shares: [0, 1, 1] },
@@ -129,14 +141,14 @@ describe.each([1_200, 4_000])("with commits of %i ms", (millis) => {
   )
 })
 
-it.effect("a follower whose disk is steadily slow answers a client that has no other member", () =>
+it.effect.each(["log", "state"])("a follower that is steadily slow under its %s stays ready, and answers", (part) =>
   Effect.gen(function* () {
     const { at, followers, leader, pass, sentAway, slow, writeAt } = yield* setUp()
-    slow([followers[0]], 3_000)
+    slow([followers[0]], 3_000, part)
     yield* writeAt(leader)
     yield* pass(4_000)
     sentAway.clear()
-    const reading = yield* start(at(followers[0], overSocket(get())))
+    const reading = yield* start(at(followers[0], withOthers(get())))
     yield* pass(15_000)
     expect([...sentAway]).toEqual([])
     expect(yield* Fiber.join(reading)).toMatchObject({ value: key })
@@ -167,18 +179,18 @@ describe.each([
       const { at, lines, name, pass, sentAway, slow, statusOf } = yield* hung
       const detail = expect.stringContaining(`the disk that holds this node's ${part}`)
       const refusal = { _tag: "NotLeader", message: detail }
-      const read = Effect.flip(at(name, overSocket(get())))
+      const read = Effect.flip(at(name, withOthers(get())))
       expect(yield* inTime(read, 4_500)).toMatchObject(refusal)
       const own = yield* start(at(name, get()))
       yield* pass(5_000)
       expect(statusOf(name).unready).toEqual({ reason: "NoLeader", detail })
       expect(yield* inTime(read, 0)).toMatchObject(refusal)
-      expect(yield* at(name, overSocket(get(true)))).toMatchObject({ value: key })
+      expect(yield* at(name, withOthers(get(true)))).toMatchObject({ value: key })
       expect(lines.of("DiskWaitLong")).toMatchObject([{ disk: part }])
       slow([name], 0, part)
-      expect(yield* inTime(Fiber.join(own)), "the embedding program waits").toBeDefined()
+      expect(yield* inTime(Fiber.join(own)), "a caller without another member waits").toBeDefined()
       expect(statusOf(name).unready).toBeUndefined()
-      expect(yield* inTime(at(name, overSocket(get())))).toMatchObject({ value: key })
+      expect(yield* inTime(at(name, withOthers(get())))).toMatchObject({ value: key })
       expect([...sentAway]).toEqual([name])
     })
   )
@@ -205,7 +217,7 @@ it.effect(
       const putAs = (sequence: number) =>
         at(
           leader,
-          overSocket(
+          withOthers(
             KvStore.use((store) => store.put(key, key, { session: { sessionId, sequence } }))
           )
         )
@@ -219,7 +231,7 @@ it.effect(
       const appended = yield* start(Effect.flip(putAs(1)))
       yield* pass(100)
       const queued = yield* start(Effect.flip(putAs(2)))
-      const withoutSession = yield* start(at(leader, overSocket(put)))
+      const withoutSession = yield* start(at(leader, withOthers(put)))
       expect(yield* inTime(Fiber.joinAll([appended, queued]), 4_500)).toMatchObject([
         { _tag: "ProposalTimedOut" },
         { _tag: "NotLeader", isLate: true }
