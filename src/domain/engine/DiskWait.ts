@@ -131,7 +131,8 @@ export class DiskWait {
 export const detailOf = (disk: Disk): string =>
   `the disk that holds this node's ${disk} does not complete a write, and the other members go on without it`
 
-export const isDetail = (detail: string): boolean => detail === detailOf("log") || detail === detailOf("state")
+export const isDetail = (detail: string): boolean =>
+  detail === detailOf("log") || detail === detailOf("state")
 
 /** What such a member tells its clients. They then try another member. */
 export const refusalOf = (disk: Disk): NotLeader =>

@@ -30,7 +30,12 @@ export function requestTransfer(state: State, transferee: MemberId, extraTicks =
  * Starts a transfer to `transferee`, replacing any transfer to another member. If `transferee` is the leader
  * itself, this cancels the current transfer and starts no new one.
  */
-function handleTransfer(state: State, leader: Leader, transferee: MemberId, extraTicks: number): void {
+function handleTransfer(
+  state: State,
+  leader: Leader,
+  transferee: MemberId,
+  extraTicks: number
+): void {
   const progress = leader.progress.get(transferee)
   if (progress === undefined || Membership.isLearner(state.membership, transferee)) return
   if (leader.transferee === transferee) return

@@ -6,7 +6,7 @@
  * Proof: `test/layers/front/ForwardingAddressee.test.ts`, `test/layers/front/Forwarding.test.ts`,
  * `test/layers/rpc/RpcSocket.test.ts`.
  */
-import * as ClientChoice from "../../services/rpc/ClientChoice.ts"
+
 import * as Effect from "effect/Effect"
 import type * as Headers from "effect/http/Headers"
 import type { Caller } from "../../domain/access/Caller.ts"
@@ -15,6 +15,7 @@ import { NodeStopped, NotLeader } from "../../domain/engine/Errors.ts"
 import { AccessDenied } from "../../domain/grants/Errors.ts"
 import { ForwardedRequest } from "../../services/front/ForwardedRequest.ts"
 import { NodeStatus, unreadyOf } from "../../services/node/NodeStatus.ts"
+import * as ClientChoice from "../../services/rpc/ClientChoice.ts"
 import { RequestCaller } from "../../services/rpc/RequestCaller.ts"
 import { ConnectionKind } from "./ConnectionKind.ts"
 import { RpcDrain } from "./Drain.ts"
@@ -94,7 +95,8 @@ export const make = Effect.gen(function* () {
       { headers }: RequestMetadata,
       work: Effect.Effect<A, E, R>
     ): Effect.Effect<A, Exclude<E, AccessDenied> | NodeStopped | NotLeader, R> => {
-      const request = headers[ClientChoice.headerName] === undefined ? work : Effect.andThen(noteOthers, work)
+      const request =
+        headers[ClientChoice.headerName] === undefined ? work : Effect.andThen(noteOthers, work)
       const mark = headers[ForwardedHeader.name]
       if (mark === undefined) return withNodeName(unlessRefused(keepLocalIfFromMember(request)))
       if (mark !== ownMark) return notLeader

@@ -5,8 +5,7 @@
  * Only a few responses are sent before the client acknowledges them (`StreamWindow`), so a slow client costs
  * little memory. Proof: `test/contracts/Watch.ts`, `test/e2e/Watch.test.ts`.
  */
-import * as DiskWait from "../../domain/engine/DiskWait.ts"
-import * as ClientChoice from "../../services/rpc/ClientChoice.ts"
+
 import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
 import type * as Pull from "effect/Pull"
@@ -14,6 +13,7 @@ import * as Stream from "effect/Stream"
 import * as ChangeFrame from "../../domain/api/ChangeFrame.ts"
 import type { PayloadOf } from "../../domain/api/Operations.ts"
 import { WatchApi } from "../../domain/api/WatchApi.ts"
+import * as DiskWait from "../../domain/engine/DiskWait.ts"
 import { type NodeStopped, NotLeader } from "../../domain/engine/Errors.ts"
 import { AccessDenied } from "../../domain/grants/Errors.ts"
 import { AccessAdmin } from "../../services/administration/AccessAdmin.ts"
@@ -21,6 +21,7 @@ import { NodeStatus, unreadyOf } from "../../services/node/NodeStatus.ts"
 import type { Room } from "../../services/requests/KvStore.ts"
 import { Watch, type WatchOptions } from "../../services/requests/Watch.ts"
 import { WatchSink } from "../../services/requests/WatchSink.ts"
+import * as ClientChoice from "../../services/rpc/ClientChoice.ts"
 import { stillAllowed } from "../../services/rpc/RequestCaller.ts"
 import * as Periodic from "../runtime/Periodic.ts"
 import * as DirectServer from "./DirectServer.ts"
@@ -92,7 +93,8 @@ const makeWatchEnd = Effect.gen(function* () {
     isForAll = endsAll
     const watchEnd = Effect.fail(reason)
     failure = watchEnd
-    for (const [resumeWatcher, canLeave] of [...watchers]) if (isForAll || canLeave) resumeWatcher(watchEnd)
+    for (const [resumeWatcher, canLeave] of [...watchers])
+      if (isForAll || canLeave) resumeWatcher(watchEnd)
   }
   const stopping = Effect.catch(draining, (reason) =>
     Effect.sync(() => {
@@ -115,7 +117,11 @@ const makeWatchEnd = Effect.gen(function* () {
     judgeAgain()
     if (isStopping) return
     if (unready === undefined) failure = undefined
-    else end(new NotLeader({ leader: undefined, detail: unready.detail }), !DiskWait.isDetail(unready.detail))
+    else
+      end(
+        new NotLeader({ leader: undefined, detail: unready.detail }),
+        !DiskWait.isDetail(unready.detail)
+      )
   })
   yield* Effect.forkScoped(stopping)
   yield* Periodic.forever("watch checks", Effect.andThen(checkStatus, Effect.sleep(checkMillis)))

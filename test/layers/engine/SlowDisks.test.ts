@@ -141,18 +141,20 @@ describe.each([1_200, 4_000])("with commits of %i ms", (millis) => {
   )
 })
 
-it.effect.each(["log", "state"])("a follower that is steadily slow under its %s stays ready, and answers", (part) =>
-  Effect.gen(function* () {
-    const { at, followers, leader, pass, sentAway, slow, writeAt } = yield* setUp()
-    slow([followers[0]], 3_000, part)
-    yield* writeAt(leader)
-    yield* pass(4_000)
-    sentAway.clear()
-    const reading = yield* start(at(followers[0], withOthers(get())))
-    yield* pass(15_000)
-    expect([...sentAway]).toEqual([])
-    expect(yield* Fiber.join(reading)).toMatchObject({ value: key })
-  })
+it.effect.each(["log", "state"])(
+  "a follower that is steadily slow under its %s stays ready, and answers",
+  (part) =>
+    Effect.gen(function* () {
+      const { at, followers, leader, pass, sentAway, slow, writeAt } = yield* setUp()
+      slow([followers[0]], 3_000, part)
+      yield* writeAt(leader)
+      yield* pass(4_000)
+      sentAway.clear()
+      const reading = yield* start(at(followers[0], withOthers(get())))
+      yield* pass(15_000)
+      expect([...sentAway]).toEqual([])
+      expect(yield* Fiber.join(reading)).toMatchObject({ value: key })
+    })
 )
 
 describe.each([
