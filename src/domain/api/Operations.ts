@@ -239,7 +239,8 @@ export const operations = {
     repeat: "ifNotProposed",
     holds: { audits: 1 }
   },
-  Rewrite: irreversible,
+  Rewrite: adminQuestion,
+  RewriteByCopy: irreversible,
   SlotAdd: administration,
   SlotsRemove: administration,
   ScrubReadiness: adminQuestion,
@@ -270,6 +271,7 @@ export const operations = {
   MemberRemove: membership,
   LeaderTransfer: membership,
   UpgradeFinish: irreversible,
+  UpgradeToNewest: irreversible,
   /** This request makes a node trust another member, so only that node's operator may send it. */
   MemberAccept: { ...ofOneNode, role: "operator" },
   MemberClock: { ...adminQuestion, isBetweenMembers: true },

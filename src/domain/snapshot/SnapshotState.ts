@@ -108,6 +108,8 @@ export function begun(
       : { clusterKeyId: keys?.storage.id ?? (0 as KeyId) })
   }
   state.seals = { storage: 0, raft: 0 }
+  // No leader takes the remaining steps of a rewrite below level 13.
+  if (old.resealing?.endedIndex === 0) state.resealing = undefined
   // The watch history starts empty. This forces watchers of the old cluster to read the store again.
   const since = (state.applied.revision + 1) as Revision
   state.history = old.history && { ...old.history, oldest: since, since, bytes: 0 }

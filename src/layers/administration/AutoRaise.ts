@@ -1,5 +1,5 @@
 /**
- * Raises an older store to the newest level, once every member supports that level (SPEC §15).
+ * Raises an older store to `Level.automatic`, once every member supports that level (SPEC §15).
  *
  * A raise that cannot finish stops nothing. The leader tries again, and meanwhile serves at the old level.
  * Proof: `test/layers/administration/AutoRaise.test.ts`.
@@ -7,7 +7,7 @@
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import type { AdminLock } from "../../services/administration/AdminLock.ts"
-import { LevelLimit } from "../../services/administration/LevelLimit.ts"
+import { automaticLevel } from "../../services/administration/LevelLimit.ts"
 import { CapabilityGate } from "../../services/encryption/CapabilityGate.ts"
 import { AppliedState } from "../../services/engine/AppliedState.ts"
 import { RaftEngine } from "../../services/engine/RaftEngine.ts"
@@ -25,7 +25,7 @@ const pauseTicks = 20
 
 const attempt = Effect.gen(function* () {
   const engine = yield* RaftEngine
-  const level = yield* LevelLimit
+  const level = yield* automaticLevel
   yield* yield* LeadingTerm.make
   if (engine.markerCounts()) yield* engine.sealingReady
   // Ask once without the lock, so that the wait for a silent member delays no other administration.
@@ -34,10 +34,10 @@ const attempt = Effect.gen(function* () {
 }).pipe(Effect.ignore)
 
 const isDue = Effect.gen(function* () {
-  return (yield* AppliedState).members.level < (yield* LevelLimit)
+  return (yield* AppliedState).members.level < (yield* automaticLevel)
 })
 
-/** The background task. It ends when the cluster has the newest level. */
+/** The background task. It ends when the cluster has that level. */
 export const layer: Layer.Layer<never, never, Needs> = Layer.effectDiscard(
   Periodic.fork(
     "upgrade",

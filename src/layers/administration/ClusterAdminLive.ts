@@ -18,7 +18,7 @@ import * as Administration from "../../domain/members/Administration.ts"
 import { LeadershipTransferFailed } from "../../domain/members/Errors.ts"
 import type { AdminLock } from "../../services/administration/AdminLock.ts"
 import { ClusterAdmin, type MemberStatus } from "../../services/administration/ClusterAdmin.ts"
-import { LevelLimit } from "../../services/administration/LevelLimit.ts"
+import { LevelLimit, LevelWanted } from "../../services/administration/LevelLimit.ts"
 import type { Boot } from "../../services/admission/Boot.ts"
 import type { Introductions } from "../../services/admission/Introductions.ts"
 import type { CapabilityGate } from "../../services/encryption/CapabilityGate.ts"
@@ -74,13 +74,16 @@ const make = Effect.gen(function* () {
   })
 })
 
-/** The pause after a member has failed the check for the newest level. */
+/** The pause after a member has failed the check for the level. */
 const raisePauseMillis = 500
 
-/** Waits for the newest level. At the time-out, the error names the members that hold it back. */
+/** Raises the level. At the time-out, the error names the members that hold it back. */
 const makeUntilRaised = Effect.gen(function* () {
   const { proposalTimeoutMillis } = yield* NodeConfig
-  return Effect.retry((yield* LevelUpgrade.make)(yield* LevelLimit), {
+  const raiseTo = yield* LevelUpgrade.make
+  const limit = yield* LevelLimit
+  const raise = Effect.flatMap(LevelWanted, (wanted) => raiseTo(Math.min(wanted, limit)))
+  return Effect.retry(raise, {
     while: ({ _tag }) => _tag === "CapabilityCheckFailed",
     schedule: Schedule.upTo(Schedule.spaced(raisePauseMillis), { duration: proposalTimeoutMillis })
   })

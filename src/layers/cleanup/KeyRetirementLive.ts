@@ -8,9 +8,11 @@
  * the old cluster key then lose access.
  * Proof: `test/e2e/RetireDek.test.ts`, `test/layers/administration/AccessAdmin.test.ts`.
  */
+
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
+import { isLeftToCopies } from "../../domain/apply/RewriteRecord.ts"
 import * as Command from "../../domain/encryption/Command.ts"
 import { DekNeeded, type DekPlace, DekUnknown } from "../../domain/encryption/Errors.ts"
 import * as SidecarState from "../../domain/encryption/SidecarState.ts"
@@ -21,9 +23,10 @@ import * as Level from "../../domain/level/Level.ts"
 import * as ClusterKeyId from "../../domain/members/ClusterKeyId.ts"
 import { KeyRetirement, type RetireOptions } from "../../services/cleanup/KeyRetirement.ts"
 import { AppliedState } from "../../services/engine/AppliedState.ts"
-import type { RaftEngine } from "../../services/engine/RaftEngine.ts"
+import { RaftEngine } from "../../services/engine/RaftEngine.ts"
 import { Sidecar } from "../../services/engine/Sidecar.ts"
 import { Coordinator } from "../../services/requests/Coordinator.ts"
+import { RaftLogStore } from "../../services/storage/RaftLogStore.ts"
 import * as LeadingTerm from "../administration/LeadingTerm.ts"
 
 const make = Effect.gen(function* () {
@@ -31,6 +34,17 @@ const make = Effect.gen(function* () {
   const coordinator = yield* Coordinator
   const sidecar = yield* Sidecar
   const leading = yield* LeadingTerm.make
+  const log = yield* RaftLogStore
+  const { betweenRounds } = yield* RaftEngine
+  /**
+   * Another process may keep a cache of a database's log that it has not copied since the rewrite. It cannot
+   * use that cache once the entries after it are gone. A failed write stops the node.
+   */
+  const outdateCaches = Effect.suspend(() =>
+    isLeftToCopies(applied.resealing) && log.compactsAnew?.() === true
+      ? Effect.catch(log.writeAnew, (failure) => betweenRounds(Effect.fail(failure)))
+      : Effect.void
+  )
 
   const isClusterKey = (keyId: KeyId) =>
     ClusterKeyId.clusterKeyIdOf(applied.members, sidecar.state()) === keyId
@@ -81,6 +95,7 @@ const make = Effect.gen(function* () {
       yield* renewUnused(keyId, term)
       const places = yield* placesOf(keyId, options)
       if (places.length > 0) return yield* new DekNeeded({ keyId, places })
+      if (SidecarState.keyOf(sidecar.state(), keyId)?.purpose === "storage") yield* outdateCaches
       const outcome = yield* coordinator.administer(Command.encode({ _tag: "Retire", keyId }), {
         term
       })
@@ -92,5 +107,5 @@ const make = Effect.gen(function* () {
 export const layer: Layer.Layer<
   KeyRetirement,
   never,
-  AppliedState | Coordinator | RaftEngine | Sidecar
+  AppliedState | Coordinator | RaftEngine | RaftLogStore | Sidecar
 > = Layer.effect(KeyRetirement, make)

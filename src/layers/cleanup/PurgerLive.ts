@@ -12,6 +12,7 @@ import * as Latch from "effect/Latch"
 import * as Layer from "effect/Layer"
 import * as Option from "effect/Option"
 import type { PurgeStatus, PurgeWork } from "../../domain/api/PurgeApi.ts"
+import { unfinishedRewrite } from "../../domain/api/PurgeApi.ts"
 import type { LogIndex, Term } from "../../domain/Ids.ts"
 import * as Level from "../../domain/level/Level.ts"
 import { type PurgeCommand, writesMax } from "../../domain/log/PurgeCommand.ts"
@@ -134,8 +135,9 @@ const make = Effect.gen(function* () {
     if (members.level < Level.purge) return { refusal: "level" }
     if (purge === undefined) return {}
     if (purge.endedIndex !== 0) return { purge }
-    const obstacle = counters.purgeObstacle
-    return { purge, work: workOf(purge, term), ...(obstacle !== undefined && { obstacle }) }
+    const work = workOf(purge, term)
+    const obstacle = work.activity === "rewrite" ? unfinishedRewrite : counters.purgeObstacle
+    return { purge, work, ...(obstacle !== undefined && { obstacle }) }
   }
   /** A deposed leader could answer with an older purge, or with an older level. */
   const confirmedTerm = Effect.tap(leading, engine.readIndex)

@@ -20,7 +20,7 @@ export const lines: Readonly<Record<string, string>> = {
   compact: `${oldFiles}, so some space may not be returned yet. ${repeat}`,
   "encryption enable": `only a step that was shown as started can go on, so plaintext may be left. ${repeat}, without --backup if the backup was saved`,
   "encryption retire-dek": `the cluster may still retire the key, or keep it. To find out, run \`sealog encryption status\`. ${repeat}`,
-  "encryption rewrite": `if the rewrite has begun, the cluster goes on until no value is left. To wait for that, run the same command again`,
+  "encryption rewrite": `some members may not have sealed their values yet. ${repeat}`,
   "encryption rotate-kek": kekRemoval,
   "encryption scrub": `${oldFiles}, so plaintext may be left. ${repeat}`,
   "encryption slot remove": kekRemoval,

@@ -24,7 +24,7 @@ const progressTexts: Record<Purge.Progress["activity"], (count: number) => strin
   grace: (count) => `waiting ${count} s for retries and watchers`,
   results: (count) => `dropping the results that are kept for retries; sessions left: ${count}`,
   history: (count) => `dropping the watch history; revisions left: at most ${count}`,
-  rewrite: (count) => `waiting for the running rewrite; rows left: about ${count}`
+  rewrite: (count) => `waiting for an unfinished rewrite; rows left: about ${count}`
 }
 
 /** The events of one activity get a line about every ten seconds. */

@@ -112,7 +112,6 @@ export const replica = (service: Replica["Service"]): Replica["Service"] =>
 
 const encryptionAdminSpans: SpansOf<EncryptionAdmin["Service"]> = {
   enableStorageEnvelope: none,
-  rewrite: none,
   rotateDek: ({ purpose }) => ({ purpose }),
   activeDek: (purpose) => ({ purpose })
 }

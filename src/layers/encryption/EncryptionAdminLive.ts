@@ -60,7 +60,6 @@ const make = Effect.gen(function* () {
   const leading = yield* LeadingTerm.make
   const rotation = yield* DekRotation.make
   const turns = yield* AdminLock
-  const { begin } = yield* Rewriter
   const keyWait = yield* NodeKeyWait.make
 
   /**
@@ -108,7 +107,6 @@ const make = Effect.gen(function* () {
   return EncryptionAdmin.of({
     ...rotation,
     ...(yield* SlotChange.make(rotation, { sealing })),
-    rewrite: begin,
     // Check leadership before taking the `AdminLock` lock, so that a follower fails with `NotLeader`
     // instead of reporting that the lock is busy.
     enableStorageEnvelope: Effect.andThen(

@@ -8,7 +8,7 @@
  */
 import * as Effect from "effect/Effect"
 import type * as Result from "effect/Result"
-import type { Resealing } from "../../domain/apply/RewriteRecord.ts"
+import { isLeftToCopies, type Resealing } from "../../domain/apply/RewriteRecord.ts"
 import * as Command from "../../domain/encryption/Command.ts"
 import { CutoverInFlight } from "../../domain/encryption/Errors.ts"
 import * as SidecarState from "../../domain/encryption/SidecarState.ts"
@@ -536,6 +536,8 @@ class EncryptionReport {
     this.rewrite = rewrite
     if (rewrite === undefined || rewrite.endedIndex <= endedBefore) return
     const { endedIndex: index, keyId, seenCount } = rewrite
+    // The scrub reports the end of such a rewrite.
+    if (isLeftToCopies(rewrite)) return
     this.telemetry.report({ _tag: "RewriteEnded", keyId, index, seenCount })
   }
 }

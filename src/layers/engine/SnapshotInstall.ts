@@ -26,6 +26,7 @@ import {
   SnapshotInconsistent,
   type SnapshotVersionUnknown
 } from "../../domain/snapshot/Errors.ts"
+import * as RowCopy from "../../domain/snapshot/RowCopy.ts"
 import * as SnapshotCheck from "../../domain/snapshot/SnapshotCheck.ts"
 import * as SnapshotState from "../../domain/snapshot/SnapshotState.ts"
 import {
@@ -111,12 +112,14 @@ export const receive = <E>(
   })
 
 /**
- * Returns a function that opens each arriving row, so that this node installs no unreadable row.
+ * Returns a function that opens each arriving row, so that this node installs no unreadable row,
+ * and none that a rewrite should have sealed.
  * That function returns the failure if the data keys cannot be unwrapped.
  */
 function makeVerify(keystore: Keystore["Service"], { clusterId, groupId }: Receiver) {
   const metadata = new SnapshotState.SnapshotState()
   let reading: Reading | undefined
+  let isDue: ReturnType<typeof RowCopy.isDueOf> = () => false
   return Effect.fnUntraced(function* (rows: ReadonlyArray<TableRow>, ceiling: LogIndex) {
     for (const row of rows) {
       metadata.add(row)
@@ -134,10 +137,13 @@ function makeVerify(keystore: Keystore["Service"], { clusterId, groupId }: Recei
         )
         if (unwrapped._tag === "Failure") return unwrapped.failure
         reading = CopyCheck.readingOf(state, keystore.get)
+        isDue = RowCopy.isDueOf(reading, state.resealing)
       }
       if (!RowCheck.isSound(row.table, row, reading)) {
         return yield* new SnapshotCorrupted({ reason: "malformed", hasDamagedRow: true })
       }
+      // The new file will count as sealed, so the sender must have done what the rewrite has ordered.
+      if (isDue(row.table, row)) return yield* new SnapshotCorrupted({ reason: "malformed" })
     }
     return undefined
   })

@@ -35,7 +35,6 @@ const make = Effect.gen(function* () {
       undefined,
       withStatuses(admin.enableStorageEnvelope)
     ),
-    rewrite: leader("Rewrite", undefined, admin.rewrite),
     addSlot: (slot) =>
       Effect.andThen(
         Effect.fromResult(ZeroSlot.check(slot)),

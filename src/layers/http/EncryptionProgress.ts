@@ -5,7 +5,7 @@
  * report none between two steps or two members. So a run counts as stopped only after a time without work.
  * Proof: `test/layers/http/EncryptionProgress.test.ts`.
  */
-import type { NodeStatus, SurveyedNode } from "../../domain/api/AdminApi.ts"
+import type { NodeStatus } from "../../domain/api/AdminApi.ts"
 import type { MemberStatus } from "../../domain/api/MemberApi.ts"
 import * as EncryptEverything from "../procedures/EncryptEverything.ts"
 
@@ -23,7 +23,6 @@ export interface Progress {
 export interface Poll {
   readonly members: ReadonlyArray<MemberStatus>
   readonly statuses: ReadonlyArray<NodeStatus>
-  readonly encryption: ReadonlyArray<SurveyedNode>
   readonly completedSteps: ReadonlyArray<EncryptEverything.StepName>
   /** Whether the encryption has begun, and a step before the audit is left. */
   readonly isUnfinished: boolean
@@ -44,9 +43,7 @@ export class Tracker {
     const hasAdvanced = mark > (this.mark ?? mark)
     this.mark = Math.max(mark, this.mark ?? mark)
     if (!isUnfinished) return auditOf(statuses)
-    // The command fails if a disk holds up the rewrite.
-    if (poll.encryption.some(({ status }) => status?.rewrite?.spaceLow)) return undefined
-    const work = rewriteOf(poll) ?? scrubOf(poll)
+    const work = scrubOf(poll)
     if (work !== undefined || hasAdvanced) this.workedAtMillis = nowMillis
     if (work !== undefined) return work
     // No step can begin without every member.
@@ -65,15 +62,7 @@ export const countTextOf = (pass: {
 }): string =>
   `${pass.seenCount.toLocaleString("en")} of about ${pass.rowCount.toLocaleString("en")}`
 
-function rewriteOf({ completedSteps, encryption }: Poll): Progress | undefined {
-  if (completedSteps.includes("rewrite")) return undefined
-  const [furthest] = encryption
-    .flatMap(({ status }) => status?.rewrite ?? [])
-    .toSorted((one, other) => other.seenCount - one.seenCount)
-  return furthest && { step: "rewrite", isWorking: true, detail: countTextOf(furthest) }
-}
-
-/** A scrub before the end of the rewrite must be repeated, so it does not count. */
+/** A scrub before the rewrite must be repeated, so it does not count. */
 function scrubOf({ completedSteps, statuses }: Poll): Progress | undefined {
   if (!completedSteps.includes("cutover") || !completedSteps.includes("rewrite")) return undefined
   const member = statuses.find(({ scrub, scrubWaitsFor }) => scrub ?? scrubWaitsFor)

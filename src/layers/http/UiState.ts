@@ -54,8 +54,8 @@ const titles: Record<StepName, string> = {
   storageEnvelope: "Seal new values",
   dryRun: "Check that every node can take part",
   cutover: "Seal the log",
-  rewrite: "Seal existing values",
-  scrub: "Scrub old files, one member at a time",
+  rewrite: "Order the sealing of existing values",
+  scrub: "Seal them and scrub old files, one member at a time",
   audit: "Audit every member"
 }
 
@@ -211,7 +211,6 @@ function rowOf(name: StepName, known: Knowledge): Omit<Row, "title"> {
   if (progress?.step === name && progress.isWorking) return row("running", progress.detail)
   if (own !== undefined) return row("failed")
   if (view.completedSteps.includes(name)) return row("done")
-  if (name === "rewrite" && view.isRewriting) return row("running")
   if (workingStepOf(known) !== undefined) return row("waiting")
   if (isStepLeft(view)) return waiting(progress?.step === name ? "next" : "not done")
   if (name === "audit")
@@ -224,7 +223,7 @@ function rowOf(name: StepName, known: Knowledge): Omit<Row, "title"> {
 function buttonsOf({ mayAdminister, progress, run, view }: Knowledge): State["buttons"] {
   if (!mayAdminister || (run !== undefined && run.result === undefined)) return []
   // Between two members, a rolling scrub shows no work.
-  const isBusy = progress?.step === "scrub" || (progress?.step === "rewrite" && progress.isWorking)
+  const isBusy = progress?.step === "scrub"
   if (isBusy || !isStepLeft(view) || !hasQuorum(view)) return ["audit"]
   if (view.phase === 2) return ["encrypt", "audit"]
   return ["encrypt", view.phase === 0 ? "sealValues" : "sealLog", "audit"]

@@ -16,7 +16,6 @@ import { LogThrottle } from "../../domain/telemetry/LogThrottle.ts"
 import { Keystore } from "../../services/encryption/Keystore.ts"
 import { AppliedState } from "../../services/engine/AppliedState.ts"
 import { RaftEngine } from "../../services/engine/RaftEngine.ts"
-import { Integrity } from "../../services/integrity/Integrity.ts"
 import { NodeStatus } from "../../services/node/NodeStatus.ts"
 import * as EncryptEverything from "../procedures/EncryptEverything.ts"
 import * as EncryptionAudit from "../procedures/EncryptionAudit.ts"
@@ -40,7 +39,7 @@ export const PlaintextOption: Context.Reference<{ name: string; value: boolean }
     defaultValue: (): { name: string; value: boolean } => ({ name: "beginSealed", value: false })
   })
 
-type Needs = AppliedState | Integrity | Keystore | NodeStatus | OwnNode | RaftEngine
+type Needs = AppliedState | Keystore | NodeStatus | OwnNode | RaftEngine
 
 /** Run it before the node serves anything. It fails only while the log is still plaintext. */
 export const run = Effect.fnUntraced(function* ({
@@ -74,23 +73,11 @@ export const run = Effect.fnUntraced(function* ({
         "true to encrypt the store, which then opens only with this KEK, or false to keep the plaintext"
     })
   }
-  yield* Effect.catch(Effect.andThen(requireSound, encrypt), ({ message }) =>
-    refuseIfPlaintext(message)
-  )
+  yield* Effect.catch(encrypt, ({ message }) => refuseIfPlaintext(message))
 })
 
 export const layer = (options: Options): Layer.Layer<never, SettingRefused, Needs> =>
   Layer.effectDiscard(run(options))
-
-/** A rewrite of a damaged row can halt the node for good, and a single node has no other copy. */
-const requireSound = Effect.gen(function* () {
-  const { damage } = yield* NodeStatus.status
-  if (damage === undefined && (yield* (yield* Integrity).own.CheckScan()).findingCount === 0) return
-  return yield* Effect.fail({
-    message:
-      "its state is damaged; restore a backup, or save the rest with `sealog recover --skip-damaged`"
-  })
-})
 
 const encrypt = Effect.gen(function* () {
   const nowMillis = yield* MonotonicClock.now

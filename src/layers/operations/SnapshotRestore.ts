@@ -42,7 +42,7 @@ import * as SnapshotCheck from "../../domain/snapshot/SnapshotCheck.ts"
 import type { Head } from "../../domain/snapshot/SnapshotFile.ts"
 import * as SnapshotState from "../../domain/snapshot/SnapshotState.ts"
 import type { SnapshotOf, TableRow } from "../../domain/snapshot/SnapshotStream.ts"
-import { LevelLimit } from "../../services/administration/LevelLimit.ts"
+import { automaticLevel } from "../../services/administration/LevelLimit.ts"
 import type { KekProvider } from "../../services/encryption/KekProvider.ts"
 import { Keystore } from "../../services/encryption/Keystore.ts"
 import { Csprng } from "../../services/node/Csprng.ts"
@@ -258,7 +258,7 @@ export const restoreHere = Effect.fnUntraced(function* (
   let plaintextCount = 0
   const { encryption, hasKek } = yield* Keystore
   const encrypts = beginSealed === undefined ? hasKek : beginSealed && encryption !== "off"
-  const life = { clusterId, member, keepsAccess, encrypts, level: yield* LevelLimit }
+  const life = { clusterId, member, keepsAccess, encrypts, level: yield* automaticLevel }
   let begun: Effect.Success<ReturnType<typeof writeState>> | undefined
   const begin = Effect.fnUntraced(function* ({ savedAtMillis }: Head) {
     if (begun !== undefined) return begun

@@ -79,7 +79,7 @@ const judgeState = (logIndex: LogIndex | undefined) =>
       nodeName: NodeName.make("survivor"),
       members: state.members,
       sidecar: state.sidecar,
-      clearUntil: state.resealing?.clearUntil ?? 0,
+      resealing: state.resealing,
       kekRemovedIndex: Position.noIndex,
       writtenAnew: () => ({ log: logIndex, state: writtenAnewIn(stored, "state") }),
       mayHoldNames: () => NameSealing.mayHoldNames(file.head, file.reader, groupId)

@@ -7,7 +7,9 @@
 import * as Effect from "effect/Effect"
 import type * as Health from "../../domain/api/Health.ts"
 import * as RestartFindings from "../client/RestartFindings.ts"
-import type { Client } from "./ProcedureClient.ts"
+import * as LevelCheck from "./LevelCheck.ts"
+import { type Client, untilKnown } from "./ProcedureClient.ts"
+import * as Rewrite from "./Rewrite.ts"
 import * as RoomCheck from "./RoomCheck.ts"
 
 /**
@@ -37,6 +39,14 @@ const table = {
     start: warnOfUnsafeRestart,
     commandStep: warnOfUnsafeRestart,
     pageStep: refuseUnsafeRestart
+  },
+  level: {
+    operator: checkLevel,
+    program: checkLevel,
+    start: checkLevel,
+    // Of the single steps, only the rewrite raises the level, and it checks by itself.
+    commandStep: () => Effect.succeed([]),
+    pageStep: () => Effect.succeed([])
   },
   room: {
     operator: (state) => Effect.flatMap(measure(state), RoomCheck.judgeForOperator),
@@ -88,6 +98,13 @@ function warnOfUnsafeRestart(state: State): Effect.Effect<Warnings> {
     state.answers = answers
     return RestartFindings.linesOf(answers)
   })
+}
+
+/** Only a store that still needs its rewrite needs the newest level. */
+function checkLevel({ client }: State) {
+  return Effect.flatMap(untilKnown(client, client.encryptionStatus), ({ rewrite }) =>
+    Rewrite.isOrdered(rewrite) ? Effect.succeed([]) : LevelCheck.check(client)
+  )
 }
 
 function measure(state: State) {

@@ -1,6 +1,9 @@
 /** The client through which procedures send requests. Both the command line and the library use it. */
+
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
+import * as FailureMeaning from "../../domain/api/FailureMeaning.ts"
+import { NotLeader } from "../../domain/engine/Errors.ts"
 import type { JobCondition } from "../../services/engine/AppliedState.ts"
 import { ClientTransport } from "../client/ClientTransport.ts"
 import * as Idempotent from "../client/Idempotent.ts"
@@ -25,14 +28,40 @@ export const untilKnown = <A, E extends { readonly _tag: string }>(
   request: Effect.Effect<A, E>
 ): Effect.Effect<A, E> => Idempotent.ask(request, client)
 
+/**
+ * Like `untilKnown`, but also waits for a membership change. The first step of an encryption makes every
+ * member replace its node key with such a change, and on slow disks these changes outlast that step.
+ */
+export const afterKeyChanges: typeof untilKnown = (client, request) =>
+  Idempotent.ask(
+    request,
+    client,
+    (failure) =>
+      failure._tag === "MembershipChangeInProgress" || FailureMeaning.isTemporary(failure)
+  )
+
 /** Returns the status of the connected node, and then those of the other members that answer. */
 export const allStatuses = (client: Client) =>
   Effect.zipWith(client.status, client.statusSurvey, (own, others) => [own, ...others])
 
-/** Waits until the cluster has raised itself to `level`. The error names the members that hold it back. */
+/** Returns the connected node's encryption status, once that node has caught up with the leader. */
+export const latestEncryptionStatus = (client: Client) =>
+  untilKnown(
+    client,
+    Effect.gen(function* () {
+      if (!(yield* client.call("CatchUp")).isConfirmed)
+        return yield* new NotLeader({ leader: undefined })
+      return yield* client.encryptionStatus
+    })
+  )
+
+/**
+ * Waits until the cluster has raised itself to `level`, which is at most `Level.automatic`. The error names
+ * the members that hold it back.
+ */
 export const untilLevel = Effect.fnUntraced(function* (client: Client, level: number) {
   const { level: current } = yield* untilKnown(client, client.status)
-  if (current < level) yield* untilKnown(client, client.finishUpgrade)
+  if (current < level) yield* untilKnown(client, client.call("UpgradeFinish"))
 })
 
 /** Adapts a procedure for the library API, by giving it a client from the caller's `SealogClient` layer. */

@@ -166,7 +166,8 @@ const scrubMember = Effect.fnUntraced(function* (
   return member
 })
 
-const fetchPlan = (
+/** Fails if a member is silent or lags, or has no room. */
+export const fetchPlan = (
   client: Client,
   { again, awaitsAnswer, through }: Options,
   report: Report<Event>

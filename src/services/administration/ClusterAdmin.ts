@@ -163,9 +163,9 @@ export class ClusterAdmin extends Context.Service<
       ChangeFailure | Administration.RemoveRefusal
     >
     /**
-     * Waits until the cluster has the newest level (the version of its data formats). The leader raises the
-     * level by itself once every member supports it. After `proposalTimeout`, `CapabilityCheckFailed` names
-     * the members that hold the level back.
+     * Raises the cluster to the newest level (the version of its data formats), after which the previous
+     * release cannot open it. After `proposalTimeout`, `CapabilityCheckFailed` names the members that hold
+     * the level back.
      */
     readonly raiseLevel: Effect.Effect<
       {

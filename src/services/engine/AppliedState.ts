@@ -36,4 +36,4 @@ export class AppliedState extends Context.Service<
 >()("sealog/AppliedState") {}
 
 /** A condition on the progress of the jobs that the leader runs in the background. */
-export type JobCondition = (state: Pick<AppliedState["Service"], "purge" | "resealing">) => boolean
+export type JobCondition = (state: Pick<AppliedState["Service"], "purge">) => boolean

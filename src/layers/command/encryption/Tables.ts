@@ -93,19 +93,13 @@ const rewritesTable = (answers: ReadonlyArray<NodeAnswer>): ReadonlyArray<Row> =
 ]
 
 /** Formats a rate. A rate below 10 keeps one decimal place, so that it is not rounded to zero. */
-export const rateOf = (perSecond: number): string => perSecond.toFixed(perSecond < 10 ? 1 : 0)
+const rateOf = (perSecond: number): string => perSecond.toFixed(perSecond < 10 ? 1 : 0)
 
 /** Returns the remaining time of a rewrite, or the index at which it ended. */
-export const timeLeftOf = ({
-  endedIndex,
-  isDamaged,
-  secondsLeft,
-  spaceLow
-}: RewriteStatus): string => {
-  if (endedIndex !== 0 && isDamaged === true) return "damaged rows"
+const timeLeftOf = ({ endedIndex, isDamaged, secondsLeft }: RewriteStatus): string => {
+  if (isDamaged === true) return "damaged rows"
   if (endedIndex !== 0) return `done at index ${endedIndex}`
-  if (spaceLow !== undefined) return "waits for disk space"
-  return secondsLeft === undefined ? "-" : `${Math.ceil(secondsLeft)} s`
+  return secondsLeft === undefined ? "not done" : `${Math.ceil(secondsLeft)} s`
 }
 
 const cutoversTable = (answers: ReadonlyArray<NodeAnswer>): ReadonlyArray<Row> => [
