@@ -3,7 +3,6 @@ import * as Effect from "effect/Effect"
 import { withWrites } from "../../scripts/processes/PlainClient.ts"
 import type { SessionId } from "../../src/domain/log/Request.ts"
 import { type Client, untilKnown } from "../../src/layers/procedures/ProcedureClient.ts"
-import * as RewriteWait from "../../src/layers/procedures/RewriteWait.ts"
 
 export const deleted = {
   name: "erased-name",
@@ -44,8 +43,4 @@ export const plant = Effect.fnUntraced(function* (client: Client) {
     writer.delete(deleted.name, numbered(7))
   ]
   for (const write of writes) yield* untilKnown(client, write)
-  if ((yield* client.status).phase === 0) return
-  // The cursor of this rewrite stops at the newest row of the history, which has the deleted name.
-  const { index } = yield* untilKnown(client, client.rewrite)
-  yield* RewriteWait.run(client, index, () => Effect.void)
 })
