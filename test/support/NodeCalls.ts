@@ -1,11 +1,14 @@
 /** Shorthands for the service calls that tests make on a node. */
 
 import * as Effect from "effect/Effect"
+import type { RewriteCommand } from "../../src/domain/encryption/RewriteCommand.ts"
 import type { LogIndex } from "../../src/domain/Ids.ts"
 import * as Level from "../../src/domain/level/Level.ts"
 import * as LevelUpgrade from "../../src/layers/administration/LevelUpgrade.ts"
+import { Rewriter } from "../../src/services/cleanup/Rewriter.ts"
 import { Cutover } from "../../src/services/cutover/Cutover.ts"
 import { EncryptionAdmin } from "../../src/services/encryption/EncryptionAdmin.ts"
+import { AppliedState } from "../../src/services/engine/AppliedState.ts"
 import { RaftEngine } from "../../src/services/engine/RaftEngine.ts"
 import { Coordinator } from "../../src/services/requests/Coordinator.ts"
 import { KvStore } from "../../src/services/requests/KvStore.ts"
@@ -36,6 +39,29 @@ export const administer = (body: Uint8Array) =>
     if (intake._tag === "Shut") return yield* Effect.fail(intake.reason)
     return yield* (yield* Coordinator).administer(body, { term: intake.term })
   })
+/** Proposes the entry of a rewrite. No row is sealed before a scrub. */
+export const orderRewrite = Effect.flatMap(Rewriter, ({ begin }) => begin)
+const reseal = Effect.fnUntraced(function* (command: RewriteCommand) {
+  const intake = (yield* RaftEngine).intake()
+  if (intake._tag === "Shut") return yield* Effect.fail(intake.reason)
+  const { _tag } = yield* (yield* Coordinator).reseal(command, { term: intake.term })
+  if (_tag !== "Applied") throw new Error(`the outcome of ${command._tag} is ${_tag}`)
+})
+const activeKeyId = Effect.map(
+  status,
+  ({ keys }) => keys.find(({ isActive, purpose }) => isActive && purpose === "storage")!.id
+)
+/** Begins a rewrite as a leader of release 2.0.0 does, and takes no step. The level must be below 13. */
+export const beginRewriteInSteps = Effect.flatMap(activeKeyId, (keyId) =>
+  reseal({ _tag: "BeginReseal", keyId })
+)
+/** Runs a whole rewrite as a leader of release 2.0.0 does. The level must be below 13. */
+export const rewriteInSteps = Effect.gen(function* () {
+  const [applied, keyId] = [yield* AppliedState, yield* activeKeyId]
+  yield* beginRewriteInSteps
+  while (applied.resealing?.endedIndex === 0)
+    yield* reseal({ _tag: "Reseal", keyId, rowsMax: 256, bytesMax: 1 << 20 })
+})
 export const entriesOf = Effect.map(RaftLogStore, ({ reader }) =>
   reader.entries(1 as LogIndex, (reader.lastIndex() + 1) as LogIndex, 1 << 30)
 )
