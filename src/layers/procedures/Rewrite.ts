@@ -14,6 +14,7 @@ import type { SuccessOf } from "../../domain/api/Operations.ts"
 import { StorageEnvelopeNotEnabled } from "../../domain/encryption/Errors.ts"
 import type { LogIndex, NodeName } from "../../domain/Ids.ts"
 import * as ReadableError from "../../domain/ReadableError.ts"
+import { lastCopyAdvice } from "../../domain/scrub/Errors.ts"
 import * as Idempotent from "../client/Idempotent.ts"
 import * as LevelCheck from "./LevelCheck.ts"
 import type * as Procedure from "./Procedure.ts"
@@ -50,7 +51,7 @@ export class RewriteIncomplete extends ReadableError.Tagged("RewriteIncomplete")
   override get message(): string {
     return this.nodeNames.length === 0
       ? "the rewrite is incomplete: the storage key was rotated during each attempt. Run this command again once the rotations have ended"
-      : `the rewrite is incomplete: the state of ${this.nodeNames.join(", ")} is damaged. Run \`sealog check\`, and run this command again after the repair`
+      : `the rewrite is incomplete: the state of ${this.nodeNames.join(", ")} is damaged. Run \`sealog check\`, and run this command again after the repair. ${lastCopyAdvice}`
   }
 }
 
