@@ -3,10 +3,13 @@
  * every row of the state. `LogSides` reads the log's entries.
  */
 import { createHash } from "node:crypto"
+import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Result from "effect/Result"
 import * as ReplicatedState from "../../src/domain/apply/ReplicatedState.ts"
+import * as CopyCheck from "../../src/domain/snapshot/CopyCheck.ts"
+import * as RowCopy from "../../src/domain/snapshot/RowCopy.ts"
 import { tablesInOrder } from "../../src/domain/snapshot/SnapshotStream.ts"
 import { behind, type StateReader } from "../../src/domain/state/StateTransaction.ts"
 import * as KekProviderFile from "../../src/layers/encryption/KekProviderFile.ts"
@@ -54,29 +57,37 @@ export const search = (directory: string, { canary, control, sealedMark }: Needl
 const unlock = (kekFile: string) =>
   Effect.gen(function* () {
     const store = yield* StateStore
-    const keystore = yield* Keystore
+    const keystore = Context.get(yield* Layer.build(keystoreOf(kekFile)), Keystore)
     const head = Result.getOrThrow(ReplicatedState.loadHead(store.reader, groupId))
     const keys = head?.sidecar.keys ?? []
     if (keys.length > 0) yield* keystore.unwrap(keys)
     store.unlock(keystore.get)
-  }).pipe(Layer.effectDiscard, Layer.provide(keystoreOf(kekFile)), Layer.build)
+    return keystore.get
+  })
 
 const keystoreOf = (path: string) =>
   Layer.provide(KeystoreLive.layer, [KekProviderFile.layer({ path }), CsprngNode.layer])
 
-/** Returns the applied index, and a digest of every row of the state. Sealed names need `kekFile`. */
+/**
+ * Returns the applied index, and a digest of every row of the state. Sealed names need `kekFile`. With it, a
+ * row counts as a copy would store it, because members seal their rows at different times after a rewrite.
+ */
 export const readState = (directory: string, kekFile?: string) =>
   Effect.gen(function* () {
-    if (kekFile !== undefined) yield* unlock(kekFile)
+    const keys = kekFile === undefined ? undefined : yield* unlock(kekFile)
     const { names, reader } = yield* StateStore
     const state = Result.getOrThrow(ReplicatedState.load(reader, groupId))
     const sealsNames = names() !== undefined
-    return { appliedIndex: state?.applied.index ?? 0, sealsNames, ...digestOf(reader) }
+    const copyOf =
+      keys === undefined || state?.resealing === undefined
+        ? undefined
+        : RowCopy.copyOf(CopyCheck.readingOf(state, keys), state.resealing)
+    return { appliedIndex: state?.applied.index ?? 0, sealsNames, ...digestOf(reader, copyOf) }
   }).pipe(Effect.scoped, Effect.provide(StoppedNode.stores({ directory })))
 
 const pageRows = 1_000
 
-function digestOf(reader: StateReader) {
+function digestOf(reader: StateReader, copyOf: RowCopy.CopyOf = (_, row) => row.value) {
   let rowCount = 0
   const hash = createHash("sha256")
   const add = (bytes: Uint8Array) => hash.update(`${bytes.length}:`).update(bytes)
@@ -85,7 +96,7 @@ function digestOf(reader: StateReader) {
     let from: Uint8Array | undefined
     for (;;) {
       const rows = reader.range(table, { from, limit: pageRows })
-      for (const { key, value } of rows) add(key) && add(value)
+      for (const row of rows) add(row.key) && add(copyOf(table, row))
       rowCount += rows.length
       const last = rows.at(-1)
       if (last === undefined) break

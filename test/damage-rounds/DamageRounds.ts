@@ -17,6 +17,7 @@ import * as PlainClient from "../../scripts/processes/PlainClient.ts"
 import * as TemporaryDirectory from "../../scripts/processes/TemporaryDirectory.ts"
 import * as Endpoint from "../../src/domain/Endpoint.ts"
 import type { NodeName } from "../../src/domain/Ids.ts"
+import * as Level from "../../src/domain/level/Level.ts"
 import * as SealogClient from "../../src/layers/client/SealogClient.ts"
 import { KvStore } from "../../src/services/requests/KvStore.ts"
 import { seededNumbers } from "../support/SeededNumbers.ts"
@@ -56,7 +57,7 @@ const makeStage = Effect.fnUntraced(function* ({ isPlanted, seed }: Options) {
   writeFileSync(kekFile, randomBytes(32), { mode: 0o600 })
   const isEncrypted = seed % 2 === 0 && !isPlanted
   const environment = {
-    SEALOG_TEST_LEVEL: isPlanted ? "11" : "12",
+    SEALOG_TEST_LEVEL: `${isPlanted ? Level.rowChecksums - 1 : Level.newest}`,
     NODE_COMPILE_CACHE: join(directory, "cache")
   }
   // A crash must leave no core file. The optimizing compiler would cost more than it saves in such short

@@ -14,7 +14,7 @@ import { json, sealog } from "../support/ProcessSealog.ts"
 const canaries = ["canary that stays", "canary that is written again", "canary that is deleted"]
 
 it.live(
-  "after the cutover, `encryption audit` finds no plaintext once `encryption rewrite` and `encryption scrub` have run",
+  "after the cutover, `encryption audit` finds no plaintext once `encryption rewrite` has run, and a scrub has nothing left to do",
   () =>
     Effect.gen(function* () {
       const cluster = yield* ProcessCluster.startWithKek(inPlaintext)
@@ -40,14 +40,15 @@ it.live(
       assert.deepStrictEqual(yield* found, [true, true, true])
       assert.strictEqual(yield* encryption("audit"), 1)
       assert.strictEqual(yield* encryption("rewrite"), 0)
-      assert.strictEqual(yield* encryption("audit"), 1)
-      assert.strictEqual(yield* encryption("scrub"), 0)
 
       const audit = json(yield* sealog("encryption", "audit", "--json", ...at)) as {
         readonly isClean: boolean
       }
       assert.isTrue(audit.isClean)
       assert.deepStrictEqual(yield* found, [false, false, false])
+      assert.containSubset(json(yield* sealog("encryption", "scrub", "--json", ...at)), {
+        members: names.map((nodeName) => ({ nodeName, wasClean: true }))
+      })
       assert.strictEqual(
         Buffer.from((yield* client.get("canary-that-stays"))!.value).toString(),
         canaries[0]

@@ -2,6 +2,9 @@
 import { copyFileSync, readFileSync, writeFileSync } from "node:fs"
 import { describe, expect } from "@effect/vitest"
 import * as Effect from "effect/Effect"
+import * as PlainClient from "../../scripts/processes/PlainClient.ts"
+import * as Endpoint from "../../src/domain/Endpoint.ts"
+import * as Level from "../../src/domain/level/Level.ts"
 import { fresh, type Instance, it } from "../support/DatabaseService.ts"
 import * as Process from "../support/ProcessSealog.ts"
 
@@ -23,8 +26,8 @@ describe.concurrent("a new instance of a service on PostgreSQL", () => {
     const before = yield* term
     expect(yield* refusalOf(yield* start(1, otherKek))).toContain("KEK does not open it")
     expect(yield* refusalOf(yield* start(1, []))).toContain("has no KEK")
-    const old = yield* start(1, kek, { SEALOG_TEST_LEVEL: "11" })
-    expect(yield* refusalOf(old)).toContain("has level 12")
+    const old = yield* start(1, kek, { SEALOG_TEST_LEVEL: `${Level.newest - 1}` })
+    expect(yield* refusalOf(old)).toContain(`has level ${Level.newest}`)
     const member = yield* start(1, [...kek, "--peer-listen", "127.0.0.1:1"])
     expect(yield* refusalOf(member)).toContain("--peer-listen does not go with --database")
     yield* succeed("kv", "put", "a", "1")
@@ -77,6 +80,34 @@ describe.concurrent("a new instance of a service on PostgreSQL", () => {
     yield* Process.stop(first, "SIGTERM")
     yield* renewed.serves
     expect(yield* succeed("kv", "get", "a")).toBe("1\n")
+  })
+
+  it("reads every value if its cache is older than the retirement of a data key", function* () {
+    const { addresses, holder, kek, path, succeed } = yield* fresh
+    const cached = (place: number) => holder(place, [...kek, "--data-dir", path(`cache${place}`)])
+    const clientOf = (place: number) => PlainClient.connect(Endpoint.parse(addresses[place])!)
+    const names = Array.from({ length: 100 }, (_, at) => `k${100 + at}`)
+    const first = yield* cached(0)
+    const writer = yield* clientOf(0)
+    yield* Effect.forEach(names, (name) => writer.put(name, `of ${name}`), { concurrency: 20 })
+    const { replacedKeyId } = yield* writer.rotateDek({ purpose: "storage" })
+    yield* Process.stop(first, "SIGTERM")
+    // This cache has the rewrite's entry, but its rows are still under the old key.
+    const second = yield* cached(1)
+    yield* (yield* clientOf(1)).rewrite
+    yield* Process.stop(second, "SIGTERM")
+    const third = yield* cached(2)
+    yield* succeed("encryption", "rewrite")
+    yield* succeed("encryption", "retire-dek", `${replacedKeyId}`)
+    yield* Process.stop(third, "SIGKILL")
+    for (const place of [1, 0]) {
+      const instance = yield* cached(place)
+      expect(yield* succeed("kv", "range", "--all")).toBe(
+        names.map((name) => `${name}\tof ${name}\n`).join("")
+      )
+      yield* succeed("status", "--check")
+      yield* Process.stop(instance, "SIGTERM")
+    }
   })
 
   it("creates no table or row with --require-intact-log, and warns of a new log without it", function* () {

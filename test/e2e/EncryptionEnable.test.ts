@@ -4,13 +4,14 @@
  */
 
 import { spawnSync } from "node:child_process"
-import { existsSync, readFileSync, writeFileSync } from "node:fs"
+import { existsSync, globSync, readFileSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as DiskScan from "../../scripts/processes/DiskScan.ts"
 import * as NodeProcess from "../../scripts/processes/NodeProcess.ts"
 import { inPlaintext } from "../../scripts/processes/NodeProcess.ts"
+import * as PlainClient from "../../scripts/processes/PlainClient.ts"
 import * as Endpoint from "../../src/domain/Endpoint.ts"
 import * as ProcessCluster from "../support/ProcessCluster.ts"
 import * as Process from "../support/ProcessSealog.ts"
@@ -211,14 +212,14 @@ describe("sealog encryption enable", () => {
       const { all, kek } = yield* ProcessCluster.setUp(1)
       const at = ProcessCluster.socketOf(all[0]!)
       const flags = [...kek, "--begin-in-plaintext", "--store-bytes-max", "1"]
-      yield* ProcessCluster.serveAt(all[0]!, flags)
+      const node = yield* ProcessCluster.serveAt(all[0]!, flags)
       yield* Process.succeed("encryption", "enable-storage-envelope", ...at)
       yield* Process.succeed("encryption", "enable-raft-envelope", ...at)
       const refused = yield* Process.sealog("encryption", "enable", "--yes", ...at)
       assert.notStrictEqual(refused.code, 0)
       assert.match(refused.stderr, /raise --store-bytes-max to \d+/)
-      // Only once the rewrite has begun does the command go on in spite of the quota.
-      yield* Process.succeed("encryption", "rewrite", "--detach", ...at)
+      // Only once the rewrite is ordered does the command go on in spite of the quota.
+      yield* (yield* PlainClient.connect(node.endpoint)).rewrite
       const lastLine = /warning: the store is over its quota.*raise --store-bytes-max\n$/
       const done = yield* Process.sealog("encryption", "enable", "--yes", ...at)
       assert.strictEqual(done.code, 0)
@@ -226,6 +227,49 @@ describe("sealog encryption enable", () => {
       const again = yield* Process.sealog("encryption", "enable", "--json", ...at)
       assert.containSubset(Process.json(again), { isClean: true, overQuota: [{ bytesMax: 1 }] })
       assert.match(again.stderr, lastLine)
+    })
+  )
+
+  it.live("keeps a damaged single node serving, and names a way out that works", () =>
+    Effect.gen(function* () {
+      const { all, kek } = yield* ProcessCluster.setUp(2)
+      const [place, recovered] = [all[0]!, { ...all[1]!, nodeName: "n1" }]
+      const flags = [...kek, "--begin-in-plaintext"]
+      const names = Array.from({ length: 200 }, (_, at) => `key-${1_000 + at}`)
+      const first = yield* ProcessCluster.serveAt(place, flags)
+      const writer = yield* PlainClient.connect(first.endpoint)
+      yield* Effect.forEach(names, (name) => writer.put(name, canary), { concurrency: 50 })
+      yield* Process.stop(first, "SIGTERM")
+      const [file] = globSync(join(place.directory, "state/*/data.mdb"))
+      const flipped = readFileSync(file!, "latin1").replaceAll("key-1077", "jey-1077")
+      writeFileSync(file!, flipped, "latin1")
+
+      const at = ProcessCluster.socketOf(place)
+      for (const value of ["before a restart", "after a restart"]) {
+        const node = yield* ProcessCluster.serveAt(place, flags)
+        const { code, stderr } = yield* Process.sealog("encryption", "enable", "--yes", ...at)
+        assert.match(stderr, /n1.* is damaged.*`sealog recover --skip-damaged`/, value)
+        assert.strictEqual(code, 1)
+        yield* ProcessCluster.put([place], "new", value)
+        assert.strictEqual(yield* ProcessCluster.get(place, "key-1001"), canary)
+        assert.strictEqual((yield* Process.sealog("status", "--check", ...at)).code, 1)
+        yield* Process.stop(node, "SIGTERM")
+      }
+
+      const paths = ["--data-dir", place.directory, "--into", recovered.directory]
+      const rescue = yield* Process.sealog("recover", ...paths, "--skip-damaged", ...kek)
+      assert.isTrue(existsSync(recovered.directory), rescue.stderr)
+      yield* ProcessCluster.serveAt(recovered, flags)
+      const atNew = ProcessCluster.socketOf(recovered)
+      yield* Process.succeed("encryption", "enable", "--yes", ...atNew)
+      assert.strictEqual(
+        yield* Process.succeed("kv", "range", "--all", ...atNew),
+        names
+          .filter((name) => name !== "key-1077")
+          .map((name) => `${name}\t${canary}\n`)
+          .join("")
+          .concat("new\tafter a restart\n")
+      )
     })
   )
 

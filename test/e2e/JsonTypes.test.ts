@@ -105,7 +105,6 @@ const sampleEncryption = Effect.fnUntraced(function* ({ ask, run }: Samples) {
   yield* ask("DryRun", "encryption enable-raft-envelope --dry-run")
   yield* ask("EnableRaftEnvelope", "encryption enable-raft-envelope")
   const { replacedKeyId } = yield* ask("RotateDek", "encryption rotate-dek --purpose raft")
-  yield* ask("RewriteDetached", "encryption rewrite --detach")
   yield* ask("Rewrite", "encryption rewrite")
   yield* ask("Scrub", "encryption scrub --again")
   yield* ask("RetireDek", `encryption retire-dek ${replacedKeyId}`)

@@ -1,4 +1,7 @@
-/** A start that encrypts its store is killed at each step, and the next start finishes with every value. */
+/**
+ * A start that encrypts its store is killed at each step, and at each stage of the copy that seals its values.
+ * The next start finishes with every value.
+ */
 import { cpSync, mkdtempSync, rmSync, writeFileSync } from "node:fs"
 import { tmpdir } from "node:os"
 import { join } from "node:path"
@@ -22,35 +25,51 @@ beforeAll(async () => {
   writeFileSync(kekFile, Buffer.alloc(32, 1), { mode: 0o600 })
   writeFileSync(
     program,
-    `import { open } from ${JSON.stringify(join(import.meta.dirname, "../../src/index.ts"))}
-    const [directory, step, millis] = process.argv.slice(2)
-    const kill = () => {
+    `import fs from "node:fs"
+    import { syncBuiltinESMExports } from "node:module"
+    import { open } from ${JSON.stringify(join(import.meta.dirname, "../../src/index.ts"))}
+    const [directory, moment] = process.argv.slice(2)
+    const reach = (name) => {
+      if (!name.endsWith(moment)) return
       console.log("killed")
       process.kill(process.pid, "SIGKILL")
     }
-    console.error = (...line) => {
-      if (line.join(" ").endsWith(", " + step)) millis === "0" ? kill() : setTimeout(kill, Number(millis))
+    console.error = (...line) => reach(line.join(" "))
+    for (const [owner, call] of [[fs, "renameSync"], [fs, "rmSync"], [fs.promises, "rm"]]) {
+      const original = owner[call]
+      owner[call] = (path, ...rest) => (reach(path + " " + call), original(path, ...rest))
     }
+    syncBuiltinESMExports()
+    let emptyBytes
+    const watchCopy = () => {
+      const bytes = fs.statSync(directory + "/state/1/data.mdb", { throwIfNoEntry: false })?.size
+      if (bytes > (emptyBytes ??= bytes)) reach("rows")
+      setImmediate(watchCopy).unref()
+    }
+    if (moment === "rows") watchCopy()
     await open({ directory, kekFile: ${JSON.stringify(kekFile)} })`
   )
   await using store = await open({ directory: original, plaintext: true })
   await Promise.all(pairs.map(([name, value]) => store.put(name, value)))
 })
 
-it.each([...steps.map((step) => [step, 0]), ["rewrite", 30], ["scrub", 30]])(
-  "a start that is killed at the step %s, after %i ms, loses nothing",
-  async (step, millis) => {
-    const directory = join(folder, `${step}-${millis}`)
-    cpSync(original, directory, { recursive: true })
-    const line = [program, directory, `${step}`, `${millis}`]
-    const { stderr, stdout } = await ProgramRun.run(process.execPath, line, {
-      variables: ProgramRun.keepsCompiled
-    })
-    expect(stdout, stderr).toBe("killed\n")
-    await using store = await open({ directory, kekFile })
-    expect(new Scanner(["secret-name", "secret-value"]).searchDirectory(directory)).toEqual([])
-    expect(await store.status()).toMatchObject({ phase: 2, unfinished: [] })
-    expect(await Array.fromAsync(store.entries())).toEqual(pairs)
-    expect(await store.encryptEverything()).toMatchObject({ isClean: true })
-  }
-)
+it.each([
+  ...steps.map((step) => [`at the step ${step}`, `, ${step}`]),
+  ["before its copy has a name", "state/1.unfinished renameSync"],
+  ["after the first rows of its copy", "rows"],
+  ["after the last row of its copy", "state/1/staging.unfinished rmSync"],
+  ["before it removes the plaintext state", "state/0/data.mdb rm"],
+  ["before it replaces the plaintext log", "log/successor.unfinished/data.mdb renameSync"]
+])("a start that is killed %s loses nothing", async (_, moment) => {
+  const directory = mkdtempSync(join(folder, "killed-"))
+  cpSync(original, directory, { recursive: true })
+  const { stderr, stdout } = await ProgramRun.run(process.execPath, [program, directory, moment], {
+    variables: ProgramRun.keepsCompiled
+  })
+  expect(stdout, stderr).toBe("killed\n")
+  await using store = await open({ directory, kekFile })
+  expect(new Scanner(["secret-name", "secret-value"]).searchDirectory(directory)).toEqual([])
+  expect(await store.status()).toMatchObject({ phase: 2, unfinished: [] })
+  expect(await Array.fromAsync(store.entries())).toEqual(pairs)
+  expect(await store.encryptEverything()).toMatchObject({ isClean: true })
+})

@@ -10,7 +10,7 @@ const valueCount = 3_000
 const valueOf = (at: number) => `${at} `.repeat(200)
 
 it.live(
-  "`encryption rewrite` continues re-encrypting values after the leader is killed, and reports when it has finished",
+  "`encryption rewrite` ends a rewrite whose leader was killed, and returns once every member has sealed its values",
   () =>
     Effect.gen(function* () {
       const cluster = yield* ProcessCluster.startWithKek(inPlaintext)
@@ -30,13 +30,20 @@ it.live(
       yield* cluster.end(leader, "SIGKILL")
       yield* client.put("k7", "meanwhile")
       yield* cluster.restart(leader)
+      const hasEnded = Effect.forEach(cluster.names, (name) =>
+        Effect.flatMap(cluster.clientOf(name), ({ encryptionStatus }) =>
+          Effect.map(encryptionStatus, ({ rewrite }) => (rewrite?.endedIndex ?? 0) !== 0)
+        )
+      )
+      assert.deepStrictEqual(yield* hasEnded, [false, false, false])
       const done = Process.json(
         yield* Process.sealog("encryption", "rewrite", ...endpoint, "--json")
       ) as { keyId: number; endedIndex: number; seenCount: number; wasAlreadyBegun: boolean }
       assert.isTrue(done.wasAlreadyBegun)
       assert.strictEqual(done.keyId, begun.keyId)
       assert.isAtLeast(done.seenCount, valueCount)
-      assert.isAbove(done.endedIndex, begun.index)
+      assert.strictEqual(done.endedIndex, begun.index)
+      assert.deepStrictEqual(yield* hasEnded, [true, true, true])
       for (const at of numbers) {
         const found = yield* client.get(`k${at}`, { stale: true })
         assert.strictEqual(

@@ -152,9 +152,10 @@ describe("sealog ui", () => {
           await page.getByText("Values sealed (new writes only)").waitFor()
           await page.getByText("older values may still be in plaintext").waitFor()
         })
+        // Nothing is sealed before the members have copied their files.
         yield* client.rewrite
         yield* Effect.promise(async () => {
-          await page.getByText("Values sealed ✓").waitFor()
+          await page.getByText("Values sealed (rewrite unfinished)").waitFor()
           await page.getByText("the files of n1 may still hold plaintext").waitFor()
         })
         assert.deepStrictEqual(faults, [])

@@ -5,6 +5,8 @@ import { assert, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import { answered } from "../../scripts/processes/Asking.ts"
 import { inPlaintext } from "../../scripts/processes/NodeProcess.ts"
+import * as PlainClient from "../../scripts/processes/PlainClient.ts"
+import * as Endpoint from "../../src/domain/Endpoint.ts"
 import * as CommandInProcess from "../support/CommandInProcess.ts"
 import * as ProcessCluster from "../support/ProcessCluster.ts"
 import * as Process from "../support/ProcessSealog.ts"
@@ -53,7 +55,7 @@ it.live(
       assert.deepStrictEqual(yield* missingSteps(first), ["cutover"])
       yield* run("encryption", "enable-raft-envelope")
       assert.deepStrictEqual(yield* missingSteps(first), ["rewrite"])
-      yield* run("encryption", "rewrite")
+      yield* (yield* PlainClient.connect(Endpoint.parse(first.listen)!)).rewrite
       assert.include(yield* missingSteps(first), "scrub")
       yield* run("encryption", "enable", "--yes")
       assert.deepStrictEqual(yield* missingSteps(first), [])

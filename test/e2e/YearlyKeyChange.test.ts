@@ -48,12 +48,13 @@ const scraped = (port: number, { pem, serverName }: Scraper) =>
       })
   )
 
-const written = (file: string, count: number) =>
+/** Without a count, the client only reads. */
+const served = (file: string, count: number | undefined) =>
   Effect.scoped(
     Effect.gen(function* () {
       const { endpoints, ...credentials } = AccessFile.parse(readFileSync(file))!
       const client = yield* PlainClient.connect(endpoints, { credentials })
-      yield* client.put("count", `${count}`)
+      yield* count === undefined ? client.get("count") : client.put("count", `${count}`)
     })
   )
 
@@ -117,7 +118,11 @@ describe("rotating and retiring both data keys", () => {
             return { pem: readFileSync(out, "utf8"), serverName }
           })
           let scraper: Scraper = yield* pemOf(at("first.pem"))
-          const writing = yield* always((count) => written(at("shop"), count))
+          const isRecorded = level >= Level.fingerprintTracking
+          // A cluster that is held at a low level cannot rewrite, so it must hold no value.
+          const writing = yield* always((count) =>
+            served(at("shop"), isRecorded ? count : undefined)
+          )
           const scraping = yield* always((count) =>
             Effect.flatMap(scraped(metricsPorts[count % 3]!, scraper), (status) =>
               status === 200 ? Effect.void : Effect.fail({ _tag: `Status${status}` })
@@ -139,7 +144,6 @@ describe("rotating and retiring both data keys", () => {
             }
             return Object.fromEntries(clients.map((each) => [each.name, each.accessFile])) as Files
           })
-          const isRecorded = level >= Level.fingerprintTracking
 
           const status = json(yield* sealog("encryption", "status", "--json", ...operator))
           const old = (status as Status).keys.filter(({ isActive }) => isActive)
@@ -147,7 +151,7 @@ describe("rotating and retiring both data keys", () => {
           const retire = sealog("encryption", "retire-dek", idOf("storage"), ...operator)
           const encryption = (...line: ReadonlyArray<string>) =>
             succeed("encryption", ...line, ...operator)
-          const sealedAgain = Effect.andThen(encryption("rewrite"), encryption("scrub", "--again"))
+          const sealedAgain = isRecorded ? encryption("rewrite") : encryption("scrub", "--again")
 
           yield* encryption("rotate-dek", "--purpose", "raft")
           if (!isRecorded) {

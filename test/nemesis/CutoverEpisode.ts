@@ -85,14 +85,14 @@ const scenario = Effect.fnUntraced(function* (
   const before = recorder.answered
   say(`${before} operations before the cutover`)
 
-  // Show that the search finds plaintext values now, before the rewrite encrypts them in place.
+  // Show that the search finds plaintext values now, before a snapshot can seal them.
   yield* until(Effect.map(searchNodes(canaries, places), Findings.hasTeeth)).pipe(
     Healing.within("a value of phase 0 is not found in every state")
   )
   yield* operator
     .order((client) => client.enableStorageEnvelope)
     .pipe(Healing.within("no answer to the storage envelope"))
-  // The rewrite continues in the background, through the cutover and the fault.
+  // From here on, a node that installs a snapshot has sealed the older values, and the others have not.
   yield* operator.order((client) => client.rewrite).pipe(Healing.within("no answer to the rewrite"))
   canaries.time = "phase 1"
   const cutover = yield* cutOver(plan, { nodes, operator, failpoints }, stage)
@@ -107,7 +107,6 @@ const scenario = Effect.fnUntraced(function* (
   const keys = yield* load.end
   const healedKeys = ["anybody", ...nodes.names()].map((name) => `healed-${name}`)
   yield* Healing.readAll(nodes, operator, recorder, [...keys, ...healedKeys, keptKey])
-  yield* awaitRewrite(operator)
   yield* witnesses.settled
   const { differing, lastRevision } = yield* Healing.replicas(nodes, operator)
   yield* witnesses.ended(lastRevision)
@@ -253,15 +252,6 @@ const raftKeyOf = ({ way }: Operator) => {
       Effect.map(({ keys }) => keys.find(({ isActive, purpose }) => isActive && purpose === "raft"))
     )
   return answered(Effect.map(active, (key) => key?.id)).pipe(Healing.within("no raft key"))
-}
-
-/** Waits for the rewrite to end. Polls any node, since the leader may have changed. */
-const awaitRewrite = ({ way }: Operator) => {
-  const status = way.call((client) => client.encryptionStatus)
-  const hasEnded = Effect.map(status, ({ rewrite }) => (rewrite?.endedIndex ?? 0) !== 0)
-  return until(Effect.orElseSucceed(hasEnded, () => false)).pipe(
-    Healing.within("the rewrite does not end")
-  )
 }
 
 const withPlantedState = (stopped: Stopped.Stopped, planted: PlantedCutoverLie | undefined) => {

@@ -134,7 +134,7 @@ export const all: ReadonlyArray<Claim> = [
   },
   {
     name: "damage",
-    claim: "At level 12, one damaged state file causes no wrong answer",
+    claim: "From level 12 on, one damaged state file causes no wrong answer",
     method:
       "A bit is flipped, a block is overwritten or the file is cut, in one of three real nodes under load. Clients check every answer, until all members are healthy again.",
     lineOf: (seed) => ["damage-rounds", "--rounds", "6", "--seed", `${seed}`],
@@ -159,7 +159,7 @@ export const all: ReadonlyArray<Claim> = [
     name: "purge",
     claim: "After a purge, even the KEK finds no deleted name or value",
     method:
-      "An independent reader decrypts every raw page of four real members at level 12, and a new backup. Before the purge, the same search must find the deleted data.",
+      "An independent reader decrypts every raw page of four real members, and a new backup. Before the purge, the same search must find the deleted data.",
     ...tests("test/e2e/Purge.test.ts"),
     control: {
       bug: "a purge that leaves small results behind, in the simulator",

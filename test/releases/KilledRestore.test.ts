@@ -5,6 +5,8 @@ import { expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as NodeProcess from "../../scripts/processes/NodeProcess.ts"
 import * as ReleasedPrograms from "../../scripts/processes/ReleasedPrograms.ts"
+import * as Level from "../../src/domain/level/Level.ts"
+import { LevelLimit } from "../../src/services/administration/LevelLimit.ts"
 import * as FileSteps from "../support/FileSteps.ts"
 import { assertRefused, succeed, temporaryDirectory } from "../support/ProcessSealog.ts"
 import * as RestoreSources from "../support/RestoreSources.ts"
@@ -16,7 +18,7 @@ it.live("the last release refuses an unfinished restore, which can then be run a
   Effect.gen(function* () {
     if (program === undefined)
       return context.skip(`no history here, reason: ${commit} is not in it`)
-    const { kekFile, lineOf } = yield* RestoreSources.make
+    const { kekFile, lineOf } = yield* Effect.provideService(RestoreSources.make, LevelLimit, Level.automatic)
     const restore = (directory: string) => succeed(...lineOf("snapshot restore", directory))
     const target = yield* temporaryDirectory
     const remains = yield* FileSteps.remainsOf(target, restore(target))

@@ -75,7 +75,7 @@ const blamedForNames = (place: Place) =>
       .toSorted()
   )
 
-const finishUpgrade = Effect.fnUntraced(function* (place: Place, level: number = Level.newest) {
+const finishUpgrade = Effect.fnUntraced(function* (place: Place, level: number) {
   const finished = json(yield* sealog("upgrade", "finish", "--json", ...socketOf(place)))
   expect(finished).toMatchObject({ level })
 })

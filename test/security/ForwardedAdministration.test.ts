@@ -34,11 +34,11 @@ it.live(
       })
       const asOperator = { "sealog-caller": "operator" }
       const failure = yield* Effect.flip(
-        rpc.ask((node) => RpcClient.withHeaders(node.UpgradeFinish(), asOperator))
+        rpc.ask((node) => RpcClient.withHeaders(node.UpgradeToNewest(), asOperator))
       )
       assert.strictEqual(failure._tag, "NotLeader")
 
       const log = yield* nodes[leaderAt]!.said(/forwarded by a member/)
-      assert.match(log, /event=Administered request=UpgradeFinish .*outcome="was so already"/)
+      assert.match(log, /event=Administered request=UpgradeToNewest .*outcome="was so already"/)
     })
 )
