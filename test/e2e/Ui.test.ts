@@ -207,7 +207,7 @@ describe("sealog ui", () => {
             BuiltPrograms.pathOf("src/main.ts"),
             ...line
           ])
-          await page.locator("#run-steps .done", { hasText: "Scrub old files" }).waitFor()
+          await page.locator("#run-steps .done", { hasText: "scrub old files" }).waitFor()
           await page.getByText("All is well").waitFor()
           await page.getByRole("button", { name: "Audit every member…" }).waitFor()
           assert.strictEqual(await page.getByText("values, log, names").count(), 3)
