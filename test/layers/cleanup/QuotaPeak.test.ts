@@ -78,10 +78,8 @@ const compare = Effect.fnUntraced(
     }
     const { dataBytesPeak } = (yield* rpc.EncryptionRoom({ memberId })).room!.quota!
     let realBytes = 0
-    const { isClean } = yield* runProcedure(NodeProcedures.encryptEverything(), (event) =>
-      Effect.gen(function* () {
-        // A measurement flushes the state, so the size then includes the whole rewrite.
-        if (event._tag === "Step" && event.step === "scrub") yield* rpc.EncryptionRoom({ memberId })
+    const { isClean } = yield* runProcedure(NodeProcedures.encryptEverything(), () =>
+      Effect.sync(() => {
         realBytes = Math.max(realBytes, status.read().dataBytes!)
       })
     )
