@@ -55,7 +55,7 @@ const expected: Readonly<Record<Role, ReadonlyArray<string>>> = {
     ...["MemberClock", "MemberRemove", "MemberRoom", "MemberStanding", "NodeReport", "RetireDek"],
     ...["MemberExpire", "PurgeBegin", "PurgeFinish", "PurgeStatus"],
     ...["CheckHealth", "CheckPage", "CheckScan", "CheckVerdict", "ClusterCheck"],
-    ...["Rewrite", "RotateDek"],
+    ...["Rewrite", "RewriteByCopy", "RotateDek", "UpgradeToNewest"],
     ...["SlotAdd", "SlotsRemove", "SnapshotProve", "UpgradeFinish", "WatchLimit"],
     ...["EncryptionPreflight", "EncryptionRoom", "ScrubMember", "ScrubPlan", "ScrubReadiness"],
     // Only the embedder's state machine knows what these requests do.

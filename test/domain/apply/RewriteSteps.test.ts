@@ -1,4 +1,5 @@
-/** SPEC §18: the state is resealed step by step during concurrent writes, and clients see no change. */
+/** SPEC §18: the entries of a rewrite. Below level 13 they seal the state step by step, beside writes. */
+import * as Result from "effect/Result"
 import { describe, expect, it } from "vitest"
 import { Applier } from "../../../src/domain/apply/Applier.ts"
 import * as ReplicatedState from "../../../src/domain/apply/ReplicatedState.ts"
@@ -27,10 +28,10 @@ const wrapped = Buffer.alloc(61, 1)
 const sessionId = "ab".repeat(16) as SessionId
 
 /** Returns a replica that applies payloads in order. */
-function replica() {
+function replica(level = Level.sealingCopies - 1) {
   const { store } = stateOnDisk()
   const initial = ReplicatedState.initial({ groupId, clusterId })
-  initial.members = { ...initial.members, level: Level.newest }
+  initial.members = { ...initial.members, level }
   let keys = holding(oldKey, newKey, raftKey)
   const applier = new Applier(
     {
@@ -100,7 +101,7 @@ const begin = ({ apply }: Replica, keyId: KeyId) => apply({ _tag: "BeginReseal",
 const step = ({ apply }: Replica, keyId: KeyId, rowsMax = 7) =>
   apply({ _tag: "Reseal", keyId, rowsMax, bytesMax: 1 << 20 })
 
-describe("a rewrite, which re-encrypts the state under the active data key,", () => {
+describe("a rewrite in steps, which re-encrypts the state under the active data key,", () => {
   it("leaves no stored value or write result in plaintext, and does not change what reads return", () => {
     const node = replica()
     node.apply({ _tag: "OpenSession", sessionId })
@@ -210,11 +211,7 @@ describe("a rewrite, which re-encrypts the state under the active data key,", ()
     const node = replica()
     expect(begin(node, oldKey.id)).toMatchObject({ outcome: { _tag: "Stale" } })
     encrypt(node)
-    const early = replica()
-    ;(early.applier as unknown as { state: ReplicatedState.ReplicatedState }).state.members = {
-      ...early.applier.members,
-      level: Level.rewrite - 1
-    }
+    const early = replica(Level.rewrite - 1)
     encrypt(early)
     expect(begin(early, oldKey.id)).toMatchObject({ outcome: { _tag: "LevelTooLow" } })
   })
@@ -232,6 +229,82 @@ describe("a rewrite, which re-encrypts the state under the active data key,", ()
     expect(RewriteRecord.decode(groupId, record)).toMatchObject({
       success: { keyId: oldKey.id, seenCount: 1, next: { table: "kv" } }
     })
+  })
+})
+
+describe("a rewrite in one entry", () => {
+  const order = ({ apply }: Replica, keyId: KeyId) =>
+    apply({ _tag: "ResealAll", keyId, rowCount: 20 })
+  const filled = (level: number) => {
+    const node = replica(level)
+    for (let at = 0; at < 20; at++) node.put(`k${at}`, "v")
+    encrypt(node)
+    return node
+  }
+
+  it("changes no row, and adds the rows to the key's count of seals once", () => {
+    const node = filled(Level.sealingCopies)
+    ;(node.applier as unknown as { state: ReplicatedState.ReplicatedState }).state.beginCounting()
+    const { storage } = node.applier.seals!
+    expect(order(node, oldKey.id)).toMatchObject({ outcome: { _tag: "Applied" } })
+    const { index } = node.applier.position
+    expect(order(node, oldKey.id)).toMatchObject({ outcome: { _tag: "AlreadySo" } })
+    expect(node.keysInUse()).toEqual(new Set([0]))
+    expect(ReplicatedState.load(node.store.reader, groupId)).toMatchObject({
+      success: {
+        resealing: { keyId: oldKey.id, begunIndex: index, endedIndex: index, clearUntil: index },
+        seals: { storage: storage + 20 }
+      }
+    })
+  })
+
+  it("is refused below level 13 and for a replaced key, and keeps the index of the first rewrite", () => {
+    expect(order(filled(Level.sealingCopies - 1), oldKey.id)).toMatchObject({
+      outcome: { _tag: "LevelTooLow" }
+    })
+    const node = filled(Level.sealingCopies)
+    order(node, oldKey.id)
+    const { clearUntil } = node.applier.resealing!
+    rotate(node)
+    expect(order(node, oldKey.id)).toMatchObject({ outcome: { _tag: "Stale" } })
+    order(node, newKey.id)
+    const begunIndex = node.applier.position.index
+    expect(node.applier.resealing).toMatchObject({ keyId: newKey.id, begunIndex, clearUntil })
+  })
+
+  it.each([oldKey.id, newKey.id])(
+    "replaces a running rewrite in steps at the raise to level 13, under the active key %i",
+    (keyId) => {
+      const node = filled(Level.sealingCopies - 1)
+      begin(node, oldKey.id)
+      step(node, oldKey.id)
+      if (keyId === newKey.id) rotate(node)
+      expect(node.applier.resealing?.next.from).not.toHaveLength(0)
+      node.apply({ _tag: "RaiseLevel", level: Level.sealingCopies, pins: new Map() })
+      const { index } = node.applier.position
+      const rows = node.store.reader.range("kv", {})
+      expect(step(node, keyId)).toMatchObject({ outcome: { _tag: "Stale" } })
+      expect(begin(node, keyId)).toMatchObject({ outcome: { _tag: "Stale" } })
+      expect(node.store.reader.range("kv", {})).toEqual(rows)
+      const loaded = Result.getOrThrow(ReplicatedState.load(node.store.reader, groupId))!.resealing
+      expect(loaded).toMatchObject({
+        keyId,
+        begunIndex: index,
+        endedIndex: index,
+        clearUntil: index
+      })
+      expect(loaded?.next.from, "the cursor was a name").toHaveLength(0)
+    }
+  )
+
+  it("does not replace a rewrite in steps that has ended before the raise", () => {
+    const node = filled(Level.sealingCopies - 1)
+    begin(node, oldKey.id)
+    for (let steps = 0; steps < 9; steps++) step(node, oldKey.id)
+    const { resealing } = node.applier
+    node.apply({ _tag: "RaiseLevel", level: Level.sealingCopies, pins: new Map() })
+    expect(node.applier.members.level).toBe(Level.sealingCopies)
+    expect(node.applier.resealing).toEqual(resealing)
   })
 })
 

@@ -11,22 +11,35 @@ import * as Samples from "../encryption/Samples.ts"
 const initial = SidecarState.initial("ab".repeat(16) as ClusterId)
 const sealed = { storageEnvelopeIndex: 5, raftEnvelopeCutoverIndex: 8 }
 
-const of = ({ clearUntil = 0, files = {}, members = {}, sidecar = {} }) =>
+const of = ({
+  resealing = undefined as object | undefined,
+  files = {},
+  members = {},
+  sidecar = {}
+}) =>
   Unfinished.of({
     nodeName: "n1",
     members: { ...Members.empty, level: Level.newest, ...members },
     sidecar: { ...initial, ...sidecar },
-    clearUntil,
+    resealing,
     writtenAnew: () => files,
     mayHoldNames: () => files.hasNames === true
   } as unknown as Unfinished.Facts)
 
 describe("the list of administrative steps that a cluster has not finished", () => {
-  const rewritten = { sidecar: sealed, clearUntil: 12 }
+  const rewritten = {
+    sidecar: sealed,
+    resealing: { begunIndex: 12, endedIndex: 12, clearUntil: 12 }
+  }
   it.each([
     ["has not begun", {}, []],
     ["lacks the cutover", { sidecar: { storageEnvelopeIndex: 5 } }, ["cutover"]],
     ["has not rewritten the old plaintext values", { sidecar: sealed }, ["rewrite"]],
+    [
+      "has a rewrite in steps that has not ended",
+      { sidecar: sealed, resealing: { begunIndex: 10, endedIndex: 0, clearUntil: 0 } },
+      ["rewrite"]
+    ],
     ["has not scrubbed old plaintext from the files", rewritten, ["scrub"]],
     [
       "has scrubbed the state file but not the log",
@@ -62,6 +75,21 @@ describe("the list of administrative steps that a cluster has not finished", () 
     ]
   ])("names exactly the remaining steps if the cluster's encryption %s", (_, facts, steps) => {
     expect(of(facts).map(({ step }) => step)).toEqual(steps)
+  })
+
+  it.each([
+    ["was left unfinished in steps", 0, 12, ["reseal"]],
+    ["has ended in steps", 25, 12, []],
+    ["waits for this member's copy", 20, 19, ["compact"]],
+    ["was followed by this member's copy", 20, 20, []]
+  ])("names exactly the remaining steps if a later rewrite %s", (_, endedIndex, state, steps) => {
+    const resealing = { begunIndex: 20, endedIndex, clearUntil: 12 }
+    for (const isSealedFromStart of [false, true]) {
+      const facts = { sidecar: sealed, resealing, files: { log: 9, state } }
+      expect(of({ ...facts, members: { isSealedFromStart } })).toMatchObject(
+        steps.map((step) => ({ step, command: "sealog encryption rewrite" }))
+      )
+    }
   })
 })
 

@@ -96,3 +96,16 @@ it.each([true, false])(
     })
   }
 )
+
+it.each([
+  ["drops a rewrite in steps that has not ended", 0, false],
+  ["keeps a rewrite that has ended", 7, true]
+])("a restored cluster %s", (_, endedIndex, isKept) => {
+  const old = stateAt(9, 2)
+  const indices = { begunIndex: 7, endedIndex, clearUntil: endedIndex }
+  const next = { table: "kv", from: Buffer.from("a name") }
+  old.resealing = { keyId: 5, ...indices, seenCount: 1, next } as never
+  const life = { clusterId: other, member, keys: undefined, level: Level.automatic, times }
+  const { resealing } = SnapshotState.begun(old, { ...life, keepsAccess: false })
+  expect(resealing).toEqual(isKept ? old.resealing : undefined)
+})

@@ -26,7 +26,8 @@ export const decoders: ReadonlyArray<Decoder> = [
     modules: ["domain/encryption/RewriteCommand.ts"],
     seeds: [
       RewriteCommand.encode({ _tag: "BeginReseal", keyId }),
-      RewriteCommand.encode({ _tag: "Reseal", keyId, rowsMax: 5, bytesMax: 900 })
+      RewriteCommand.encode({ _tag: "Reseal", keyId, rowsMax: 5, bytesMax: 900 }),
+      RewriteCommand.encode({ _tag: "ResealAll", keyId, rowCount: 70_000 })
     ],
     refusals: ["Malformed", "UnknownOpcode"],
     decode: RewriteCommand.decode,
