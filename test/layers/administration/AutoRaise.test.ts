@@ -59,7 +59,11 @@ describe.each(Object.entries(singleNodes))("a single node (layer: %s)", (_, node
       const before = Effect.provide(Effect.andThen(Kv.put("a", "1"), level), node)
       expect(yield* Effect.provideService(before, LevelLimit, old)).toBe(old)
       const after = Effect.all([level, Kv.getText("a"), Kv.put("b", "2", { ttl: "1 hour" })])
-      expect(yield* Effect.provide(after, node)).toMatchObject([Level.newest, "1", { revision: 2 }])
+      expect(yield* Effect.provide(after, node)).toMatchObject([
+        Level.automatic,
+        "1",
+        { revision: 2 }
+      ])
     }).pipe(Effect.provide(quiet))
   )
 })
@@ -78,7 +82,9 @@ it.effect(
         yield* inTime(Effect.sleep("5 seconds"))
         expect([read().level, yield* Kv.getText("a")]).toEqual([Level.first, "1"])
         disk.freeBytes = freeBytes
-        yield* until(() => read().level === Level.newest)
+        yield* until(() => read().level === Level.automatic)
+        yield* inTime(Effect.sleep("10 seconds"))
+        expect(read().level, "the previous release can still open the store").toBe(12)
       }).pipe(Effect.provide(node))
     }).pipe(Effect.provide([KekProviderNone.layer, quiet]))
 )
@@ -110,7 +116,7 @@ describe("a cluster with a member that is down", () => {
       yield* inTime(Effect.provide(Kv.put("b", "2"), n1))
       expect(levelNow()).toBe(Level.first)
       yield* inTime(start("n3"))
-      yield* until(() => levelNow() === Level.newest)
+      yield* until(() => levelNow() === Level.automatic)
       expect(yield* inTime(Effect.provide(Kv.getText("a"), n1))).toBe("1")
     }).pipe(provided)
   )
@@ -119,7 +125,7 @@ describe("a cluster with a member that is down", () => {
     Effect.gen(function* () {
       const { levelNow, n1 } = yield* withMemberDown
       yield* inTime(Context.get(n1, ClusterAdmin).remove(NodeName.make("n3")))
-      yield* until(() => levelNow() === Level.newest)
+      yield* until(() => levelNow() === Level.automatic)
     }).pipe(provided)
   )
 

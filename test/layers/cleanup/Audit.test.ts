@@ -21,16 +21,15 @@ import { MemoryDisk } from "../../../src/layers/storage/MemoryDisk.ts"
 import { Audit } from "../../../src/services/cleanup/Audit.ts"
 import { Purger } from "../../../src/services/cleanup/Purger.ts"
 import { SharedLead } from "../../../src/services/database-log/SharedLead.ts"
-import { EncryptionAdmin } from "../../../src/services/encryption/EncryptionAdmin.ts"
 import { NodeIdentity } from "../../../src/services/storage/NodeIdentity.ts"
 import { RaftLogStore } from "../../../src/services/storage/RaftLogStore.ts"
 import { StateStore } from "../../../src/services/storage/StateStore.ts"
 import * as Contract from "../../contracts/Audit.ts"
 import { encrypted } from "../../support/FlippedRows.ts"
-import { elected, inTime, until } from "../../support/FrontedCluster.ts"
+import { elected, inTime } from "../../support/FrontedCluster.ts"
 import { lmdbNode } from "../../support/LmdbNode.ts"
 import { kek, memoryNode } from "../../support/MemoryNode.ts"
-import { cutOver, enableStorage, put, ready } from "../../support/NodeCalls.ts"
+import { cutOver, enableStorage, put, ready, rewriteInSteps } from "../../support/NodeCalls.ts"
 
 const root = mkdtempSync(join(tmpdir(), "sealog-audit-"))
 let directoryCount = 0
@@ -199,8 +198,7 @@ describe("the audit of a member", () => {
       Effect.gen(function* () {
         const { at, cluster, leader } = yield* elected({ level })
         yield* inTime(at(leader, Effect.andThen(put("k", "in clear"), enableStorage)))
-        yield* inTime(Context.get(cluster.services(leader), EncryptionAdmin).rewrite)
-        yield* until(() => Boolean(cluster.applier(leader).resealing?.endedIndex))
+        yield* inTime(cluster.on(leader, rewriteInSteps))
         const found = yield* inTime(cluster.on(leader, ofNewFiles(audit)))
         expect(found.names?.clearCount).toBe(1)
         expect(found.stateMayKeep).toBe(stateMayKeep)
@@ -219,8 +217,7 @@ describe("the audit of a member", () => {
         yield* inTime(at(leader, Effect.andThen(put("k", "in clear"), enableStorage)))
         yield* inTime(at(leader, cutOver))
         expect(yield* reasonOf(audit)).toBe("holdsClear")
-        yield* inTime(Context.get(cluster.services(leader), EncryptionAdmin).rewrite)
-        yield* until(() => Boolean(cluster.applier(leader).resealing?.endedIndex))
+        yield* inTime(cluster.on(leader, rewriteInSteps))
         const rewrite = cluster.applier(leader).resealing!
         const { clearUntil } = rewrite
         expect(yield* reasonOf(scrubbedAt(clearUntil))).toBeUndefined()

@@ -1,23 +1,36 @@
-/** SPEC §18: a rewrite continues on its own, across restarts and rotations, until no plaintext remains. */
-import { performance } from "node:perf_hooks"
+/** SPEC §18: a rewrite is one entry, and ends on a node when that node has copied its state. */
+
 import { describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
-import * as Result from "effect/Result"
+import * as Latch from "effect/Latch"
 import * as TestClock from "effect/testing/TestClock"
-import { onTestFinished, vi } from "vitest"
+import type { RewriteStatus } from "../../../src/domain/api/AdminApi.ts"
 import * as Value from "../../../src/domain/kv/Value.ts"
-import * as Payload from "../../../src/domain/log/Payload.ts"
-import * as ProposalEnvelope from "../../../src/domain/log/ProposalEnvelope.ts"
+import * as Level from "../../../src/domain/level/Level.ts"
 import { MemoryDisk } from "../../../src/layers/storage/MemoryDisk.ts"
-import { QuiescenceBarrier } from "../../../src/services/cutover/QuiescenceBarrier.ts"
+import { Audit } from "../../../src/services/cleanup/Audit.ts"
+import { Rewriter } from "../../../src/services/cleanup/Rewriter.ts"
+import { Scrub } from "../../../src/services/cleanup/Scrub.ts"
 import { EncryptionAdmin } from "../../../src/services/encryption/EncryptionAdmin.ts"
-import { NodeConfig } from "../../../src/services/node/NodeConfig.ts"
-import { Watch } from "../../../src/services/requests/Watch.ts"
+import { RaftEngine } from "../../../src/services/engine/RaftEngine.ts"
+import { StateStore } from "../../../src/services/storage/StateStore.ts"
+import { inTime } from "../../support/FrontedCluster.ts"
 import { LogLines } from "../../support/LogLines.ts"
 import { memoryNode } from "../../support/MemoryNode.ts"
-import { enableStorage, entriesOf, get, put, ready, status } from "../../support/NodeCalls.ts"
+import {
+  beginRewriteInSteps,
+  cutOver,
+  enableStorage,
+  entriesOf,
+  get,
+  orderRewrite,
+  put,
+  ready,
+  status
+} from "../../support/NodeCalls.ts"
 
-const rewrite = Effect.flatMap(EncryptionAdmin, (admin) => admin.rewrite)
+const rewrite = orderRewrite
+const copy = inTime(Scrub.use(({ run }) => run({ again: false })))
 const rotate = Effect.flatMap(EncryptionAdmin, (admin) => admin.rotateDek({ purpose: "storage" }))
 const progress = Effect.map(status, (answer) => answer.rewrite)
 
@@ -27,20 +40,26 @@ const clearCount = (disk: MemoryDisk) =>
     return header._tag === "Failure" || !header.success.isSealed
   }).length
 
-/** Advances the clock one second at a time until the rewrite ends. */
-const rewriteEnd = Effect.gen(function* () {
-  for (let second = 0; (yield* progress)?.endedIndex === 0; second++) {
-    expect(second).toBeLessThan(60)
-    yield* TestClock.adjust("1 second")
-  }
-  return yield* progress
+const values = Array.from(
+  { length: 600 },
+  (_, at) => [`k${at}`, `value ${at}`.padEnd(2_000)] as const
+)
+const encryptedLate = Effect.gen(function* () {
+  yield* ready
+  yield* Effect.forEach(values, ([key, value]) => put(key, value), { concurrency: 100 })
+  yield* inTime(Effect.andThen(enableStorage, cutOver))
 })
 
-/** Lets the write in flight end, so that the node can close. */
-const quicken = (disk: MemoryDisk) =>
-  Effect.suspend(() => {
-    disk.logWriteMillis = 0
-    return TestClock.adjust(10)
+/** Runs `afterPage` for each page of values that a copy writes. */
+const duringCopy = (afterPage: Effect.Effect<unknown>) =>
+  Effect.map(StateStore, (store) => {
+    const stage = Effect.map(store.stage, (staging) => {
+      const write = staging.write.bind(staging)
+      const writeAndWait: typeof write = (rows) =>
+        Effect.tap(write(rows), rows[0]?.table === "kv" ? afterPage : Effect.void)
+      return Object.assign(staging, { write: writeAndWait })
+    })
+    Object.assign(store, { stage })
   })
 
 describe("the rewrite that encrypts existing values", () => {
@@ -57,148 +76,85 @@ describe("the rewrite that encrypts existing values", () => {
       }).pipe(Effect.provide(memoryNode({ disk: new MemoryDisk() })))
   )
 
-  it.effect("runs to its end without pausing between steps if the node is idle", () =>
-    Effect.gen(function* () {
-      yield* ready
-      for (let at = 0; at < 20; at++) yield* put(`k${at}`, "v".repeat(100_000))
-      yield* enableStorage
-      yield* rewrite
-      for (let turn = 0; (yield* progress)?.endedIndex === 0; turn++) {
-        expect(turn).toBeLessThan(1_000)
-        yield* Effect.yieldNow
-      }
-      expect(yield* progress).toMatchObject({ seenCount: 20 })
-    }).pipe(Effect.provide(memoryNode({ disk: new MemoryDisk() })))
-  )
-
-  it.effect(
-    "covers up to 1 MiB of large values per log entry, but only 256 KiB of small values",
-    () =>
-      Effect.gen(function* () {
-        yield* ready
-        for (let at = 0; at < 25; at++) yield* put(`large${at}`, "v".repeat(100_000))
-        const puts = Array.from({ length: 900 }, (_, at) => put(`small${at}`, "v".repeat(1_900)))
-        yield* Effect.all(puts, { concurrency: 100 })
-        yield* enableStorage
-        yield* rewrite
-        yield* rewriteEnd
-        const stepKibibytes = (yield* entriesOf)
-          .filter(({ kind }) => kind === "normal")
-          .map(({ data }) => Result.getOrThrow(Payload.decode(ProposalEnvelope.bodyOf(data)!)))
-          .flatMap((payload) => (payload._tag === "Reseal" ? [payload.bytesMax / 1_024] : []))
-        expect(stepKibibytes.slice(0, 6)).toEqual([256, 1_024, 1_024, 1_024, 256, 256])
-      }).pipe(Effect.provide(memoryNode({ disk: new MemoryDisk() })))
-  )
-
-  it.effect("finishes despite constant writes, and the node logs RewriteEnded", () => {
-    const lines = new LogLines()
+  it.effect("is one entry, and the node reports its end only after the copy", () => {
+    const [disk, lines] = [new MemoryDisk(), new LogLines()]
     return Effect.gen(function* () {
-      yield* ready
-      yield* (yield* Watch).keep({})
-      for (let at = 0; at < 30; at++) yield* put(`k${at}`, "before")
-      yield* enableStorage
-      // Ten writes run between two steps. They add new keys, and changes that are kept for watchers.
-      let count = 0
-      const write = Effect.suspend(() => put(`new${count++}`, "v"))
-      yield* Effect.forkScoped(Effect.forever(Effect.andThen(write, Effect.sleep("1 milli"))))
-      const { keyId } = yield* rewrite
-      for (let millis = 0; (yield* progress)?.endedIndex === 0; millis++) {
-        expect(millis).toBeLessThan(2_000)
-        yield* TestClock.adjust("1 milli")
-      }
-      const { endedIndex: index, rowCount, seenCount } = (yield* progress)!
-      expect(rowCount).toBeGreaterThanOrEqual(seenCount)
-      expect(lines.of("RewriteEnded")).toMatchObject([{ keyId, index, seenCount }])
-    }).pipe(Effect.provide(memoryNode({ disk: new MemoryDisk(), loggers: [lines.logger] })))
+      yield* encryptedLate
+      const { index, keyId } = yield* rewrite
+      yield* TestClock.adjust("5 seconds")
+      expect((yield* entriesOf).at(-1)?.index).toBe(index)
+      expect(yield* progress).toMatchObject({ isByCopy: true, endedIndex: 0, seenCount: 0 })
+      expect([clearCount(disk), lines.of("RewriteEnded")]).toEqual([values.length, []])
+      const { status } = yield* Rewriter
+      const statuses: Array<RewriteStatus> = []
+      yield* duringCopy(Effect.sync(() => statuses.push(status()!)))
+      yield* copy
+      expect(new Set(statuses.map(({ endedIndex }) => endedIndex))).toEqual(new Set([0]))
+      expect(statuses.at(-1)!.seenCount).toBeGreaterThan(statuses[0]!.seenCount)
+      expect(yield* progress).toMatchObject({ endedIndex: index })
+      yield* inTime(Scrub.use(({ run }) => run({ again: true })))
+      expect([clearCount(disk), lines.of("RewriteEnded")]).toMatchObject([0, [{ keyId, index }]])
+    }).pipe(Effect.provide(memoryNode({ disk, loggers: [lines.logger] })))
   })
 
-  it.effect("overtakes clients that add keys between the keys in plaintext", () => {
+  it.effect("is not ended by a copy that began before its entry", () => {
     const disk = new MemoryDisk()
     return Effect.gen(function* () {
-      yield* ready
-      const value = "v".repeat(8_000)
-      const puts = Array.from({ length: 400 }, (_, at) => put(`k${1_000 + at}`, value))
-      yield* Effect.all(puts, { concurrency: 100 })
-      yield* enableStorage
-      disk.logWriteMillis = 10
-      let count = 0
-      const write = Effect.suspend(() => put(`k${1_000 + ((37 * count) % 400)}/${count++}`, value))
-      const writer = Effect.replicateEffect(Effect.forever(write), 64, { concurrency: "unbounded" })
-      yield* Effect.forkScoped(writer)
-      yield* Effect.forkScoped(rewrite)
-      while (!(yield* progress)?.endedIndex) {
-        expect(count).toBeLessThan(4_000)
-        yield* TestClock.adjust(10)
-      }
+      yield* encryptedLate
+      const { begin } = yield* Rewriter
+      yield* duringCopy(Effect.asVoid(yield* Effect.cached(Effect.orDie(begin))))
+      yield* copy
+      expect(clearCount(disk)).toBeGreaterThan(0)
+      expect(yield* progress).toMatchObject({ endedIndex: 0 })
+      expect(yield* copy).toMatchObject({ wasClean: false })
       expect(clearCount(disk)).toBe(0)
-    }).pipe(Effect.scoped, Effect.ensuring(quicken(disk)), Effect.provide(memoryNode({ disk })))
-  })
-
-  // The leader reads the event loop's idle time only on the real clock.
-  it.live("lets several steps share a commit if the thread is idle for most of the time", () => {
-    const disk = new MemoryDisk()
-    const loop = vi.spyOn(performance, "eventLoopUtilization")
-    loop.mockImplementation(() => ({ idle: 0.9 * performance.now(), active: 0, utilization: 0 }))
-    onTestFinished(() => loop.mockRestore())
-    return Effect.gen(function* () {
-      yield* ready
-      for (let at = 0; at < 24; at++) yield* put(`k${at}`, "v".repeat(2 ** 20))
-      yield* enableStorage
-      const { index } = yield* rewrite
-      const commitCount = () => disk.journal.filter((one) => one.environment === "log").length
-      const countBefore = commitCount()
-      while ((yield* progress)?.endedIndex === 0) yield* Effect.sleep(20)
-      const stepCount = (yield* progress)!.endedIndex - index
-      expect(stepCount).toBeGreaterThan(24)
-      expect(commitCount() - countBefore).toBeLessThan(stepCount / 2)
     }).pipe(Effect.provide(memoryNode({ disk })))
   })
 
   it.effect(
-    "finishes under the new storage DEK, leaving no plaintext value, after a crash midway and a DEK rotation",
+    "ends under its own key, leaving no plaintext value, after a crash during the copy and a rotation",
     () => {
       const disk = new MemoryDisk()
-      const values = Array.from({ length: 3_000 }, (_, at) => [`k${at}`, `value ${at}`] as const)
       return Effect.gen(function* () {
-        yield* Effect.gen(function* () {
-          yield* ready
-          for (const [key, value] of values) yield* put(key, value)
-          yield* enableStorage
-          yield* rewrite
-          while ((yield* progress)?.seenCount === 0) yield* Effect.yieldNow
-          expect((yield* progress)?.endedIndex).toBe(0)
+        const { index, keyId } = yield* Effect.gen(function* () {
+          yield* encryptedLate
+          const begun = yield* rewrite
+          const isCopying = yield* Latch.make()
+          yield* duringCopy(Effect.andThen(isCopying.open, Effect.never))
+          const scrub = Scrub.use(({ run }) => run({ again: false }))
+          yield* inTime(Effect.raceFirst(scrub, isCopying.await))
+          return begun
         }).pipe(Effect.provide(memoryNode({ disk })))
         disk.crash({ keptCommits: 0 })
         yield* Effect.gen(function* () {
           yield* ready
-          const { keyId } = yield* rotate
-          expect(yield* rewriteEnd).toMatchObject({ keyId })
-          expect(clearCount(disk)).toBe(0)
+          expect(yield* progress).toMatchObject({ keyId, endedIndex: 0 })
+          yield* inTime(Effect.andThen((yield* RaftEngine).sealingReady, rotate))
+          yield* copy
+          expect(yield* progress).toMatchObject({ keyId, endedIndex: index })
+          const { values: found } = yield* inTime(Audit.use(({ read }) => read))
+          expect(found).toMatchObject({ clearCount: 0, sealed: [{ keyId, count: values.length }] })
           for (const [key, value] of values) expect(yield* get(key)).toBe(value)
         }).pipe(Effect.provide(memoryNode({ disk })))
       })
     }
   )
 
-  it.effect.each(["a cutover", "low space"])(
-    "pauses while it is blocked by %s, and finishes afterwards",
-    (obstacle) =>
-      Effect.gen(function* () {
-        const disk = new MemoryDisk()
-        const { freeBytes } = disk
-        yield* Effect.gen(function* () {
-          const barrier = yield* QuiescenceBarrier
-          const { freeBytesMin } = yield* NodeConfig
-          yield* Effect.all([ready, put("k", "v"), enableStorage, rewrite])
-          if (obstacle === "a cutover") barrier.close()
-          else disk.freeBytes = freeBytesMin - 1
-          yield* TestClock.adjust("5 seconds")
-          expect(yield* progress).toMatchObject({ endedIndex: 0 })
-          barrier.open()
-          disk.freeBytes = freeBytes
-          yield* rewriteEnd
-          expect(clearCount(disk)).toBe(0)
-        }).pipe(Effect.provide(memoryNode({ disk })))
-      })
-  )
+  it.effect("ends a rewrite that an earlier release began in steps, by raising the level", () => {
+    const disk = new MemoryDisk()
+    return Effect.gen(function* () {
+      yield* Effect.andThen(encryptedLate, beginRewriteInSteps).pipe(
+        Effect.provide(memoryNode({ disk, level: Level.automatic }))
+      )
+      yield* Effect.gen(function* () {
+        yield* Effect.andThen(ready, TestClock.adjust("5 seconds"))
+        expect(yield* progress).toMatchObject({ endedIndex: 0, seenCount: 0 })
+        expect(yield* progress).not.toHaveProperty("isByCopy")
+        const { index } = yield* inTime(rewrite)
+        yield* copy
+        expect(yield* progress).toMatchObject({ isByCopy: true, endedIndex: index })
+        expect(clearCount(disk)).toBe(0)
+      }).pipe(Effect.provide(memoryNode({ disk })))
+    })
+  })
 })

@@ -1,4 +1,5 @@
 /** SPEC §18: a node in memory scrubs itself while it serves requests, and reports what blocks a scrub. */
+
 import { describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
@@ -8,10 +9,12 @@ import { keyIdOf } from "../../../src/domain/audit/EntrySealing.ts"
 import type { LogIndex } from "../../../src/domain/Ids.ts"
 import * as Position from "../../../src/domain/raft/Position.ts"
 import * as ScrubCatchUp from "../../../src/layers/cleanup/ScrubCatchUp.ts"
+import * as ScrubRoom from "../../../src/layers/cleanup/ScrubRoom.ts"
 import { MemoryDisk } from "../../../src/layers/storage/MemoryDisk.ts"
 import { Scrub } from "../../../src/services/cleanup/Scrub.ts"
 import { EncryptionAdmin } from "../../../src/services/encryption/EncryptionAdmin.ts"
 import { RaftEngine } from "../../../src/services/engine/RaftEngine.ts"
+import { NodeConfig } from "../../../src/services/node/NodeConfig.ts"
 import { NodeStatus } from "../../../src/services/node/NodeStatus.ts"
 import { RaftLogStore } from "../../../src/services/storage/RaftLogStore.ts"
 import { StateStore } from "../../../src/services/storage/StateStore.ts"
@@ -124,6 +127,33 @@ describe("a scrub, which rewrites a node's files to remove old plaintext,", () =
       expect(disk.generation).toBe(0)
     }).pipe(Effect.provide(memoryNode({ disk })))
   })
+
+  it.effect.each([
+    ["no row if the room is ample", { storeBytesMax: 0 }, 0, false],
+    ["the rows if the room is tight", { storeBytesMax: 0 }, 1, true],
+    ["the rows if the store has a quota", { storeBytesMax: 2 ** 30 }, 0, true]
+  ] as const)(
+    "checks the room for an encryption by reading %s",
+    ([, settings, lackingBytes, reads]) => {
+      const disk = new MemoryDisk()
+      return Effect.gen(function* () {
+        yield* inTime(sealed)
+        const store = yield* StateStore
+        yield* store.flush
+        const amplyBytes = ScrubRoom.spareBytes + 8 * store.sizeOf().usedBytes
+        disk.freeBytes = (yield* NodeConfig).freeBytesMin + amplyBytes - lackingBytes
+        let viewCount = 0
+        const snapshot = Effect.tap(store.snapshot, () => Effect.sync(() => viewCount++))
+        const check = yield* Effect.provideService(ScrubRoom.make, StateStore, {
+          ...store,
+          snapshot
+        })
+        const { room } = yield* inTime(check.ofEncryption(false))
+        expect(room?.neededBytes).toBeGreaterThan(ScrubRoom.spareBytes)
+        expect(viewCount).toBe(reads ? 1 : 0)
+      }).pipe(Effect.provide(memoryNode({ disk, settings })))
+    }
+  )
 
   it.effect("stops the node if the disk fails, and loses no data", () => {
     const disk = new MemoryDisk()

@@ -1,4 +1,5 @@
 /** SPEC §18: both stores rewrite the state while commits continue, and survive a crash at any point. */
+
 import { mkdtempSync, readdirSync, rmSync } from "node:fs"
 import { tmpdir } from "node:os"
 import { join } from "node:path"
@@ -10,6 +11,8 @@ import * as Scope from "effect/Scope"
 import * as Semaphore from "effect/Semaphore"
 import * as DiskScan from "../../../scripts/processes/DiskScan.ts"
 import type { LogIndex, Term } from "../../../src/domain/Ids.ts"
+import type { Verify } from "../../../src/domain/snapshot/StateCopy.ts"
+import type { Row, StateReader } from "../../../src/domain/state/StateTransaction.ts"
 import * as StateScrub from "../../../src/layers/cleanup/StateScrub.ts"
 import * as LogEnvironmentMemory from "../../../src/layers/storage/LogEnvironmentMemory.ts"
 import { MemoryDisk } from "../../../src/layers/storage/MemoryDisk.ts"
@@ -75,11 +78,52 @@ describe("the scrub that copies the state into a new file", () => {
         const { key, value } = reader.range(table, { limit: 1 })[0]!
         transact((transaction) => transaction.put(table, key, value.toReversed()))
         let count = 0
-        const countRow = () => void count++
+        const countRow: Verify = () => (_, row) => {
+          count += 1
+          return row.value
+        }
         const renewal = StateScrub.renew(groupId, () => {}, countRow)
         expect((yield* Effect.flip(Effect.provide(renewal, idleEngine)))._tag).toBe("StateDamaged")
         expect(count).toBe(0)
       }).pipe(Effect.provide(memoryStores(new MemoryDisk())))
+  )
+
+  const misreadings = {
+    "has 2999 rows instead of 3000": (rows) => rows.filter(({ key }) => !isSeventh(key)),
+    "out of order": (rows) => (rows.some(({ key }) => isSeventh(key)) ? rows.toReversed() : rows)
+  } satisfies Record<string, (rows: ReadonlyArray<Row>) => ReadonlyArray<Row>>
+  const isSeventh = (key: Uint8Array) => Buffer.from(key).toString() === "key-000000007"
+
+  it.live.each(
+    Object.keys(makes).flatMap((name) =>
+      Object.entries(misreadings).map(([detail, misread]) => ({ detail, misread, name }))
+    )
+  )(
+    "keeps the old file if its scan is wrong: $detail (store: $name)",
+    ({ detail, misread, name }) =>
+      Effect.gen(function* () {
+        yield* prepare
+        const store = yield* StateStore
+        const reader: StateReader = {
+          get: (table, key) => store.reader.get(table, key),
+          range: (table, range) => misread(store.reader.range(table, range))
+        }
+        const renewal = StateScrub.renew(groupId, undefined, () => (_, row) => row.value).pipe(
+          Effect.provide(idleEngine)
+        )
+        const misled = Effect.provideService(renewal, StateStore, { ...store, reader })
+        expect(yield* Effect.flip(misled)).toMatchObject({
+          _tag: "StateDamaged",
+          detail: expect.stringContaining(detail)
+        })
+        expect(store.generation()).toBe(0)
+        yield* renewal
+        expect(store.sizeOf("kv").rowCount).toBe(3_000)
+      }).pipe(
+        Effect.provide(
+          name === "LMDB" ? storesIn(join(root, detail)) : memoryStores(new MemoryDisk())
+        )
+      )
   )
 
   for (const name of Object.keys(makes) as ReadonlyArray<keyof typeof makes>) {

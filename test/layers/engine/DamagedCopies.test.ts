@@ -1,15 +1,16 @@
 /** No copy of the state carries a damaged row along (SPEC §26). */
+
 import { describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Scope from "effect/Scope"
 import * as Stream from "effect/Stream"
+import * as Level from "../../../src/domain/level/Level.ts"
 import { SnapshotChunks } from "../../../src/domain/snapshot/SnapshotChunks.ts"
 import * as SnapshotInstall from "../../../src/layers/engine/SnapshotInstall.ts"
 import * as SnapshotSource from "../../../src/layers/engine/SnapshotSource.ts"
 import { groupId } from "../../../src/layers/node/Node.ts"
-import * as RewriteWait from "../../../src/layers/procedures/RewriteWait.ts"
+import * as Rewrite from "../../../src/layers/procedures/Rewrite.ts"
 import { KeyRetirement } from "../../../src/services/cleanup/KeyRetirement.ts"
-import { Rewriter } from "../../../src/services/cleanup/Rewriter.ts"
 import { Scrub } from "../../../src/services/cleanup/Scrub.ts"
 import { EncryptionAdmin } from "../../../src/services/encryption/EncryptionAdmin.ts"
 import { EncryptionSurvey } from "../../../src/services/encryption/EncryptionSurvey.ts"
@@ -17,8 +18,21 @@ import { Keystore } from "../../../src/services/encryption/Keystore.ts"
 import { SnapshotSaver } from "../../../src/services/engine/SnapshotSaver.ts"
 import { StateStore } from "../../../src/services/storage/StateStore.ts"
 import { encrypted, flip } from "../../support/FlippedRows.ts"
-import { founders, inTime, until } from "../../support/FrontedCluster.ts"
-import { status } from "../../support/NodeCalls.ts"
+import {
+  elected,
+  type FrontServices,
+  founders,
+  inTime,
+  until
+} from "../../support/FrontedCluster.ts"
+import {
+  cutOver,
+  enableStorage,
+  get,
+  orderRewrite,
+  put,
+  rewriteInSteps
+} from "../../support/NodeCalls.ts"
 
 const open = Effect.map(SnapshotSource.open(groupId), (source) => source!)
 const send = Effect.scoped(Effect.flatMap(open, ({ bytes }) => Stream.runDrain(bytes)))
@@ -28,7 +42,7 @@ const backUp = Effect.scoped(
 
 type Cluster = Effect.Success<ReturnType<typeof encrypted>>
 
-/** Rotates the storage key and rewrites all rows. Returns the id of the old key. */
+/** Rotates the storage key and rewrites all rows in steps. Returns the id of the old key. */
 const rewrite = Effect.fnUntraced(function* ({ at, cluster, leader }: Cluster) {
   const { storage } = cluster.applier(leader).sidecar.active
   yield* inTime(
@@ -37,12 +51,7 @@ const rewrite = Effect.fnUntraced(function* ({ at, cluster, leader }: Cluster) {
       EncryptionAdmin.use(({ rotateDek }) => rotateDek({ purpose: "storage" }))
     )
   )
-  yield* inTime(
-    cluster.on(
-      leader,
-      Rewriter.use(({ begin }) => begin)
-    )
-  )
+  yield* inTime(cluster.on(leader, rewriteInSteps))
   yield* until(() => founders.every((name) => Boolean(cluster.applier(name).resealing?.endedIndex)))
   return storage
 })
@@ -166,7 +175,7 @@ describe.each([11, 12])(
     )
 
     it.effect.each([-1, 0])(
-      "re-encrypting all values skips a row that is damaged at byte %i (-1 is the last), and is reported as RewriteIncomplete",
+      "a rewrite in steps skips a row that is damaged at byte %i (-1 is the last), and is reported as RewriteIncomplete",
       (offset) =>
         Effect.gen(function* () {
           const fronted = yield* encrypted(level)
@@ -190,13 +199,12 @@ describe.each([11, 12])(
           })
           expect([...marks]).toEqual([name])
           const client = {
-            encryptionStatus: at(leader, status),
             encryptionSurvey: at(
               leader,
               EncryptionSurvey.use(({ read }) => read)
             )
           }
-          const wait = RewriteWait.run(client as never, resealing!.begunIndex, () => Effect.void)
+          const wait = Rewrite.requireUndamaged(client as never)
           expect(yield* inTime(Effect.flip(wait))).toMatchObject({
             _tag: "RewriteIncomplete",
             nodeNames: [name]
@@ -205,3 +213,104 @@ describe.each([11, 12])(
     )
   }
 )
+
+describe("after the entry of a rewrite", () => {
+  const rotate = EncryptionAdmin.use(({ rotateDek }) => rotateDek({ purpose: "storage" }))
+  const scrub = Scrub.use(({ run }) => run({ again: false }))
+  const order = Effect.fnUntraced(function* ({
+    cluster,
+    leader
+  }: Pick<Cluster, "cluster" | "leader">) {
+    const { index } = yield* inTime(cluster.on(leader, orderRewrite))
+    yield* until(() => founders.every((name) => cluster.applier(name).position.index >= index))
+  })
+
+  it.effect.each(["plaintext", "a value under an earlier key"])(
+    "a sender that has not copied seals its rows, and a receiver refuses %s",
+    (kind) =>
+      Effect.gen(function* () {
+        const { at, cluster, followers, leader } = yield* elected()
+        const write = put("a", "1")
+        const steps: ReadonlyArray<Effect.Effect<unknown, unknown, FrontServices>> =
+          kind === "plaintext" ? [write, enableStorage] : [enableStorage, write, rotate]
+        for (const step of steps) yield* inTime(at(leader, step))
+        const store = yield* cluster.on(leader, StateStore)
+        const transfer = Effect.fnUntraced(function* (seals: boolean) {
+          yield* store.flush
+          const source = yield* cluster.on(leader, Scope.provide(open, yield* Effect.scope))
+          const chunks = new SnapshotChunks(store.reader, source.of)
+          const pieces: Array<Uint8Array> = []
+          for (let piece = chunks.next(); piece !== undefined; piece = chunks.next())
+            pieces.push(piece)
+          const { clusterId } = source.sidecar
+          const bytes = seals ? Stream.orDie(source.bytes) : Stream.fromIterable(pieces)
+          const receive = Keystore.use((keystore) =>
+            SnapshotInstall.receive({ groupId, clusterId, keystore }, bytes)
+          )
+          yield* cluster.on(followers[0], Effect.scoped(receive))
+        }, Effect.scoped)
+        yield* inTime(transfer(false))
+        yield* order({ cluster, leader })
+        expect(yield* inTime(Effect.flip(transfer(false)))).toMatchObject({
+          _tag: "SnapshotCorrupted",
+          reason: "malformed"
+        })
+        yield* inTime(transfer(true))
+      })
+  )
+
+  it.effect("a damaged row stops that member's copy, and the member serves its other keys", () =>
+    Effect.gen(function* () {
+      const { at, cluster, followers, leader, marks } = yield* encrypted(Level.sealingCopies)
+      const [name, other] = followers
+      yield* cluster.on(name, flip("kv", "b"))
+      yield* inTime(at(leader, rotate))
+      yield* order({ cluster, leader })
+      yield* inTime(cluster.on(other, scrub))
+      expect([...marks]).toEqual([])
+      expect(String(yield* inTime(Effect.flip(cluster.on(name, scrub))))).toMatch(
+        /table kv .*sealog check/
+      )
+      expect([[...marks], cluster.engine(name).halted()]).toEqual([[name], undefined])
+      expect(yield* inTime(at(name, get("a")))).toBe("A")
+      const client = {
+        encryptionSurvey: at(
+          leader,
+          EncryptionSurvey.use(({ read }) => read)
+        )
+      }
+      expect(yield* inTime(Effect.flip(Rewrite.requireUndamaged(client as never)))).toMatchObject({
+        _tag: "RewriteIncomplete",
+        nodeNames: [name]
+      })
+    })
+  )
+
+  it.effect(
+    "a key that no row uses is retired only once every member has copied, and never the rewrite's",
+    () =>
+      Effect.gen(function* () {
+        const { at, cluster, followers, leader } = yield* elected()
+        yield* inTime(at(leader, Effect.andThen(enableStorage, cutOver)))
+        const { keyId, replacedKeyId } = yield* inTime(at(leader, rotate))
+        yield* order({ cluster, leader })
+        yield* inTime(at(leader, rotate))
+        const retire = (id: typeof keyId) =>
+          at(
+            leader,
+            KeyRetirement.use(({ retire }) => retire(id))
+          )
+        const blockersOf = (id: typeof keyId) =>
+          Effect.map(inTime(Effect.flip(retire(id))), (refusal) =>
+            refusal._tag === "DekNeeded"
+              ? refusal.places.map(({ detail, nodeName }) => `${nodeName} ${detail}`)
+              : refusal
+          )
+        for (const name of [leader, followers[0]]) yield* inTime(cluster.on(name, scrub))
+        expect(yield* blockersOf(replacedKeyId)).toEqual([`${followers[1]} copies`])
+        yield* inTime(cluster.on(followers[1], scrub))
+        expect(yield* blockersOf(keyId)).toEqual(founders.map((name) => `${name} copies`))
+        yield* inTime(retire(replacedKeyId))
+      })
+  )
+})

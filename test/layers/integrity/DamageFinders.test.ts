@@ -1,4 +1,5 @@
 /** SPEC §26: an audit marks its member, and a damaged page convicts and blocks no other row. */
+
 import { randomBytes } from "node:crypto"
 import { expect, it } from "@effect/vitest"
 import * as Context from "effect/Context"
@@ -14,6 +15,7 @@ import { Keystore } from "../../../src/services/encryption/Keystore.ts"
 import { StateStore } from "../../../src/services/storage/StateStore.ts"
 import { encrypted, flip } from "../../support/FlippedRows.ts"
 import { inTime, until } from "../../support/FrontedCluster.ts"
+import { rewriteInSteps } from "../../support/NodeCalls.ts"
 import { groupId } from "../../support/SealingRows.ts"
 
 const damage = new RecordCorrupted({ record: "kv", groupId, reason: "inconsistent" })
@@ -30,12 +32,14 @@ it.effect("an audit that finds an unreadable value marks the member as damaged",
   })
 )
 
-it.effect("a rewrite marks only the member whose copy of a value is damaged", () =>
+it.effect("a rewrite in steps marks only the member whose copy of a value is damaged", () =>
   Effect.gen(function* () {
     const { cluster, followers, leader, marks } = yield* encrypted(12)
-    const { rewrite, rotateDek } = Context.get(cluster.services(leader), EncryptionAdmin)
+    const { rotateDek } = Context.get(cluster.services(leader), EncryptionAdmin)
     yield* inTime(cluster.on(followers[0], flip("kv", "b")))
-    yield* inTime(Effect.andThen(rotateDek({ purpose: "storage" }), rewrite))
+    yield* inTime(
+      Effect.andThen(rotateDek({ purpose: "storage" }), cluster.on(leader, rewriteInSteps))
+    )
     yield* until(() => Boolean(cluster.applier(followers[0]).resealing?.endedIndex))
     expect([...marks]).toEqual([followers[0]])
   })

@@ -1,4 +1,5 @@
 /** SPEC §27: a program purges the node that it embeds. */
+
 import { rmSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
 import { expect, it } from "@effect/vitest"
@@ -24,13 +25,16 @@ import {
   Watch
 } from "../../../src/index.ts"
 import * as Purge from "../../../src/layers/operations/Purge.ts"
+import * as Rewrite from "../../../src/layers/procedures/Rewrite.ts"
 import { LevelLimit } from "../../../src/services/administration/LevelLimit.ts"
 import { SharedLead } from "../../../src/services/database-log/SharedLead.ts"
 import { sessionId } from "../../support/DeletedSecrets.ts"
 import { inTime } from "../../support/FrontedCluster.ts"
 import { KekHolder } from "../../support/KekHolder.ts"
-import { kek, kekValue } from "../../support/MemoryNode.ts"
+import { kek, kekValue, memoryNode } from "../../support/MemoryNode.ts"
+import { beginRewriteInSteps, enableStorage, ready } from "../../support/NodeCalls.ts"
 import { temporaryDirectory } from "../../support/ProcessSealog.ts"
+import { withClient } from "../procedures/UpgradedCluster.ts"
 
 const nodeName = NodeName.make("n1")
 const silence = Logger.layer([])
@@ -156,6 +160,33 @@ it.effect("a purge is refused if the format level is too low or the log is in a 
   }).pipe(inTime)
 )
 
+it.effect(
+  "a purge is refused beside a rewrite that an earlier release left unfinished, until that has ended",
+  () =>
+    Effect.gen(function* () {
+      const disk = new MemoryDisk()
+      yield* Effect.all([ready, Kv.put("a", "1"), enableStorage, beginRewriteInSteps]).pipe(
+        Effect.provide(memoryNode({ disk, level: Level.automatic }))
+      )
+      yield* Effect.gen(function* () {
+        const refusal = yield* Effect.flip(purge)
+        expect(refusal).toMatchObject({ _tag: "PurgeRefused", reason: "rewrite" })
+        expect(refusal.message).toContain("sealog encryption rewrite")
+        expect((yield* NodeStatus.status).unfinished?.map(({ step }) => step)).not.toContain(
+          "purge"
+        )
+        yield* withClient((client) =>
+          Rewrite.run(
+            client,
+            () => Effect.void,
+            () => Effect.void
+          )
+        )
+        expect(yield* purge).toMatchObject({ wasFinished: false })
+      }).pipe(Effect.provide(Sealog.layerKvMemory({ disk, nodeName, beginSealed: false })))
+    }).pipe(Effect.provide([kek(), silence]), inTime)
+)
+
 it.effect("a purge refuses bad options before it changes anything", () =>
   Effect.gen(function* () {
     const { lastIndex } = yield* NodeStatus.status
@@ -184,7 +215,11 @@ it.effect.each([
         work: { activity: "history", leftCount: 1 },
         obstacle
       }
-      const client = { deadlineMillis: 1_000, call: () => Effect.succeed(status) }
+      const client = {
+        deadlineMillis: 1_000,
+        encryptionStatus: Effect.succeed({}),
+        call: () => Effect.succeed(status)
+      }
       const attempt = runProcedure(Purge.make(client as never, { resume: true }))
       const caller = yield* Effect.forkChild(Effect.flip(Effect.timeout(attempt, millis)))
       yield* TestClock.adjust(millis)

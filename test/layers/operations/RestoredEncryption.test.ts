@@ -1,10 +1,12 @@
 /** SPEC §16: a restore or a recovery that is given a KEK creates an encrypted store. */
+
 import { readFileSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
 import { describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Logger from "effect/Logger"
+import * as Stream from "effect/Stream"
 import { Scanner } from "../../../scripts/processes/Scanner.ts"
 import * as MemberAudit from "../../../src/domain/audit/MemberAudit.ts"
 import type { LeaseId } from "../../../src/domain/Ids.ts"
@@ -27,14 +29,30 @@ import {
   Sealog,
   StateMachine
 } from "../../../src/index.ts"
+import * as KeystoreLive from "../../../src/layers/encryption/KeystoreLive.ts"
+import * as SnapshotSource from "../../../src/layers/engine/SnapshotSource.ts"
+import * as CsprngNode from "../../../src/layers/node/CsprngNode.ts"
+import { groupId } from "../../../src/layers/node/Node.ts"
 import * as Recovery from "../../../src/layers/operations/Recovery.ts"
+import * as Rescue from "../../../src/layers/operations/Rescue.ts"
+import * as SalvagedSnapshot from "../../../src/layers/operations/SalvagedSnapshot.ts"
 import { LevelLimit } from "../../../src/services/administration/LevelLimit.ts"
 import { Audit } from "../../../src/services/cleanup/Audit.ts"
 import { AppliedState } from "../../../src/services/engine/AppliedState.ts"
+import { StateStore } from "../../../src/services/storage/StateStore.ts"
 import { exported, unpacked } from "../../releases/StoredDirectories.ts"
 import * as CommandInProcess from "../../support/CommandInProcess.ts"
+import { lmdbNode } from "../../support/LmdbNode.ts"
 import { kek, kekValue } from "../../support/MemoryNode.ts"
-import { cutOver, enableStorage, status, text } from "../../support/NodeCalls.ts"
+import {
+  beginRewriteInSteps,
+  cutOver,
+  enableStorage,
+  orderRewrite,
+  ready,
+  status,
+  text
+} from "../../support/NodeCalls.ts"
 import { temporaryDirectory } from "../../support/ProcessSealog.ts"
 import { nameOf } from "./Program.ts"
 
@@ -76,6 +94,14 @@ const sources = {
   "a plaintext store of level 1": [1, Effect.void],
   "a store that encrypts only new values": [Level.newest, enableStorage],
   "a store before its rewrite": [Level.newest, Effect.andThen(enableStorage, cutOver)],
+  "a store before the copy of its rewrite": [
+    Level.newest,
+    Effect.all([enableStorage, cutOver, orderRewrite])
+  ],
+  "a store within a rewrite in steps": [
+    Level.automatic,
+    Effect.all([enableStorage, cutOver, beginRewriteInSteps])
+  ],
   "an encrypted store of level 4": [4, Effect.andThen(enableStorage, cutOver)]
 } as const
 
@@ -102,6 +128,8 @@ describe.each(Object.entries(sources))("the data of %s", (_, [level, prepare]) =
               [..."abc"].map((name) => `canary-bird of ${name}`)
             )
             yield* expectClean
+            const { level: restoredLevel } = yield* NodeStatus.status
+            expect(restoredLevel, "older data can go back").toBe(Math.max(level, Level.automatic))
           }).pipe(on(directory))
           expect(scanner.searchDirectory(directory)).toEqual([])
         }
@@ -109,6 +137,32 @@ describe.each(Object.entries(sources))("the data of %s", (_, [level, prepare]) =
     }).pipe(provided)
   )
 })
+
+it.live.each([
+  ["before the entry of a rewrite hold plaintext", Effect.void, true],
+  ["after that entry hold none, although the node has not copied", orderRewrite, false]
+] as const)("the rows of a backup and of a salvage %s", ([, prepare, holdsPlaintext]) =>
+  Effect.gen(function* () {
+    const directory = yield* temporaryDirectory
+    const write = Kv.put("a", "canary-bird")
+    const isPlain = (bytes: ReadonlyArray<Uint8Array>) =>
+      Buffer.concat(bytes).includes("canary-bird")
+    yield* Effect.gen(function* () {
+      yield* Effect.all([ready, write, enableStorage, prepare, (yield* StateStore).flush])
+      // These are the rows of a backup, before the file's own envelope hides them.
+      const source = yield* SnapshotSource.open(groupId, { isForFile: true })
+      expect(isPlain(yield* Stream.runCollect(source!.bytes))).toBe(holdsPlaintext)
+    }).pipe(Effect.scoped, Effect.provide(lmdbNode({ directory, nodeName, beginSealed: false })))
+    expect(scanner.searchDirectory(join(directory, "state"))).not.toEqual([])
+    const place = { directory, generation: yield* Rescue.generationIn(directory) }
+    const salvage = yield* SalvagedSnapshot.open(groupId, place, yield* Rescue.state(place)).pipe(
+      Effect.flatMap(({ bytes }) => Stream.runCollect(bytes)),
+      Effect.scoped,
+      Effect.provide(Layer.provide(KeystoreLive.layer, CsprngNode.layer))
+    )
+    expect(isPlain(salvage)).toBe(holdsPlaintext)
+  }).pipe(provided)
+)
 
 it.live.each([0, 1, 2])(
   "`recover` encrypts a directory of the first release in phase %i",

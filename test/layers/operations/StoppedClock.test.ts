@@ -1,4 +1,5 @@
 /** On a single node in memory, every procedure finishes while the test clock stands still. */
+
 import { join } from "node:path"
 import { describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
@@ -22,6 +23,7 @@ import {
   runProcedure,
   Sealog
 } from "../../../src/index.ts"
+import { OwnNode } from "../../../src/layers/node/OwnNode.ts"
 import { temporaryDirectory } from "../../support/ProcessSealog.ts"
 
 const nodeName = NodeName.make("n1")
@@ -30,7 +32,7 @@ const encrypt = runProcedure(NodeProcedures.encryptEverything())
 const purge = runProcedure(NodeProcedures.purge({ graceMillis: 0 }))
 const rotate = (purpose: "raft" | "storage") => runProcedure(NodeProcedures.rotateDek({ purpose }))
 
-/** A rewrite of these keys takes several steps. */
+/** A copy of these keys takes several pages. */
 const lines = Array.from({ length: 600 }, (_, at) =>
   Buffer.from(`${JSON.stringify({ key: `k${at}`, value: "v".repeat(1_024) })}\n`)
 )
@@ -95,11 +97,11 @@ describe.each(Object.entries(nodes))(
       ).pipe(Effect.scoped)
     })
 
-    test("finishes a purge, even while its stored values are being re-encrypted", function* () {
+    test("finishes a purge, even while a rewrite waits for its copy", function* () {
       yield* purge
       yield* encrypt
       yield* rotate("storage")
-      yield* EncryptionAdmin.use(({ rewrite }) => rewrite)
+      yield* Effect.scoped(Effect.flatMap((yield* OwnNode).connect, (rpc) => rpc.RewriteByCopy()))
       expect((yield* purge).wasFinished).toBe(false)
     })
 

@@ -8,7 +8,6 @@ import * as Layer from "effect/Layer"
 import * as Logger from "effect/Logger"
 import { Scanner } from "../../../scripts/processes/Scanner.ts"
 import {
-  EncryptionAdmin,
   KekProvider,
   KekProviderNone,
   KeyEncryptionKey,
@@ -19,12 +18,10 @@ import {
   Sealog
 } from "../../../src/index.ts"
 import * as Recovery from "../../../src/layers/operations/Recovery.ts"
-import { AppliedState } from "../../../src/services/engine/AppliedState.ts"
-import { RaftEngine } from "../../../src/services/engine/RaftEngine.ts"
 import * as CommandInProcess from "../../support/CommandInProcess.ts"
 import { kek, kekValue } from "../../support/MemoryNode.ts"
 import * as Mount from "../../support/Mount.ts"
-import { cutOver, enableStorage } from "../../support/NodeCalls.ts"
+import { cutOver, enableStorage, orderRewrite } from "../../support/NodeCalls.ts"
 import { temporaryDirectory } from "../../support/ProcessSealog.ts"
 
 const scanner = new Scanner(["canary-bird"])
@@ -142,16 +139,11 @@ test("a failed recovery removes its copy", (places) =>
     expect([fs.readdirSync(places.parent), fs.readdirSync(places.volume)]).toEqual([["old"], []])
   }))
 
-const rewrite = Effect.gen(function* () {
-  const [applied, engine] = [yield* AppliedState, yield* RaftEngine]
-  yield* (yield* EncryptionAdmin).rewrite
-  while (!applied.resealing?.clearUntil) yield* engine.appliedBeyond(applied.position.index)
-})
 const unfinished = {
   "a plaintext survivor": Effect.void,
   "a survivor that encrypts only new values": enableStorage,
   "a survivor before its rewrite": Effect.andThen(enableStorage, cutOver),
-  "a survivor before its scrub": Effect.all([enableStorage, cutOver, rewrite])
+  "a survivor before its scrub": Effect.all([enableStorage, cutOver, orderRewrite])
 }
 
 for (const [title, prepare] of Object.entries(unfinished)) {

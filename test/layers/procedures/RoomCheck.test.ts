@@ -222,7 +222,7 @@ it.effect(
 )
 
 it.effect(
-  "after a key rotation, low disk space on any member pauses the re-encryption of values, while puts still work",
+  "after a key rotation, low disk space on any member keeps a rewrite from beginning, while puts still work",
   () => {
     const warnings: Array<string> = []
     return Effect.gen(function* () {
@@ -239,16 +239,17 @@ it.effect(
         )
         const retire = runProcedure(NodeProcedures.retireDek({ keyId }))
         const rewrite = EncryptionAdmin.useSync((admin) => admin.status().rewrite)
+        const { begunIndex } = (yield* rewrite)!
         for (const nodeName of [leader!, follower!]) {
           cluster.disk(nodeName).freeBytes = reserveBytes + 40 * mebibyte
           yield* Effect.sleep("2 seconds")
           if (nodeName === follower) cluster.disk(leader!).freeBytes = freeBytes
-          expect(yield* Effect.flip(retire)).toMatchObject({ _tag: "SpaceLow", nodeName })
+          expect(yield* Effect.flip(retire)).toMatchObject({ _tag: "ScrubSpaceLow", nodeName })
           yield* Kv.put("b", "2")
           yield* Effect.sleep("2 seconds")
-          expect(yield* rewrite).toMatchObject({ endedIndex: 0 })
+          expect(yield* rewrite).toMatchObject({ begunIndex })
         }
-        expect(warnings).toEqual([`the rewrite waits for free disk space on ${leader}`])
+        expect(warnings).toEqual([])
         cluster.disk(follower!).freeBytes = freeBytes
         yield* retire
       }).pipe(Effect.provide(members[0]!))

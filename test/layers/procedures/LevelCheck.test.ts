@@ -1,0 +1,99 @@
+/** SPEC §15: a procedure raises the level only after a check and a warning, and verifies what it got. */
+import { describe, expect, it } from "@effect/vitest"
+import * as Effect from "effect/Effect"
+import * as Logger from "effect/Logger"
+import * as Level from "../../../src/domain/level/Level.ts"
+import * as LevelCheck from "../../../src/layers/procedures/LevelCheck.ts"
+import type { Client } from "../../../src/layers/procedures/ProcedureClient.ts"
+import { inTime } from "../../support/FrontedCluster.ts"
+import { kek } from "../../support/MemoryNode.ts"
+import { upgradedCluster, withClient } from "./UpgradedCluster.ts"
+
+const older = { level: Level.automatic }
+const current = { ...older, newestLevel: Level.newest }
+
+/** A client of n1. The statuses are those of n1, n2 and so on. */
+function clientOf(statuses: ReadonlyArray<object>, raisedLevel?: number): Client {
+  const [own, ...others] = statuses.map((status, at) => ({ nodeName: `n${at + 1}`, ...status }))
+  return {
+    status: Effect.succeed(own),
+    statusSurvey: Effect.succeed(others),
+    finishUpgrade:
+      raisedLevel === undefined ? Effect.die("no raise") : Effect.succeed({ level: raisedLevel }),
+    deadlineMillis: 5_000
+  } as unknown as Client
+}
+
+describe("the check before a raise", () => {
+  it.effect.each([
+    [
+      ["n2", "n4"],
+      [current, older, current, older]
+    ],
+    // The others may be newer: an older node drops their `newestLevel`.
+    [["n1"], [older, older, older]]
+  ] as const)("names the members of the previous release: %j", ([nodeNames, statuses]) =>
+    Effect.gen(function* () {
+      const reason = { _tag: "FormatTooOld", needed: Level.newest, understood: Level.automatic }
+      expect(yield* Effect.flip(LevelCheck.check(clientOf(statuses)))).toMatchObject({
+        _tag: "CapabilityCheckFailed",
+        level: Level.automatic,
+        nodes: nodeNames.map((nodeName) => ({ nodeName, reason }))
+      })
+    })
+  )
+
+  it.effect.each([false, true])(
+    "warns that the way back closes, and of other processes only on a database: %s",
+    (isInDatabase) =>
+      Effect.gen(function* () {
+        const warnings = yield* LevelCheck.check(clientOf([{ ...current, isInDatabase }]))
+        expect(warnings).toEqual([expect.stringContaining("2.0.0 cannot open the store")])
+        expect(warnings[0]!.includes("locked out")).toBe(isInDatabase)
+      })
+  )
+})
+
+describe("the raise", () => {
+  it.effect("needs no warning and no request at the newest level", () =>
+    Effect.gen(function* () {
+      const client = clientOf([{ ...current, level: Level.newest }])
+      expect(yield* LevelCheck.check(client)).toEqual([])
+      yield* LevelCheck.raise(client)
+    })
+  )
+
+  it.effect("fails if the leader answers with a lower level", () =>
+    Effect.gen(function* () {
+      const raise = LevelCheck.raise(clientOf([current], Level.automatic))
+      expect(yield* Effect.flip(raise)).toMatchObject({
+        _tag: "CapabilityCheckFailed",
+        level: Level.automatic
+      })
+    })
+  )
+
+  it.effect("is the only way past level 12, and names a silent member", () =>
+    Effect.gen(function* () {
+      const { cluster, follower, followerName, leader, statuses } = yield* upgradedCluster(false)
+      const levels = Effect.map(Effect.sleep("5 seconds"), () =>
+        statuses().map(({ level }) => level)
+      )
+      const oldRequest = withClient((client) => client.call("UpgradeFinish"))
+      expect(yield* Effect.provide(oldRequest, follower)).toMatchObject({ level: 12 })
+      const { network } = cluster.placeOf(followerName)
+      const { exchange } = network
+      network.exchange = ({ to }, answer) => (to === followerName ? Effect.never : answer)
+      expect(
+        yield* Effect.flip(Effect.provide(withClient(LevelCheck.raise), leader))
+      ).toMatchObject({
+        _tag: "CapabilityCheckFailed",
+        nodes: [{ nodeName: followerName }]
+      })
+      network.exchange = exchange
+      expect(yield* levels).toEqual([12, 12, 12])
+      yield* Effect.provide(withClient(LevelCheck.raise), follower)
+      expect(yield* levels).toEqual([13, 13, 13])
+    }).pipe(Effect.provide([kek(), Logger.layer([])]), (test) => inTime(test, 200_000))
+  )
+})
