@@ -27,7 +27,7 @@ export class Operators {
   cutoverIndex = 0
   /** An index at or after the entry that gave the members their pins. */
   pinnedAt: number | undefined = undefined
-  hasNewestLevel = false
+  hasAutomaticLevel = false
   private readonly world: World
 
   constructor(world: World) {
@@ -58,9 +58,9 @@ export class Operators {
         if (name === undefined) continue
         const { members, position } = cluster.applier(name)
         if (members.level >= Level.memberPins) this.pinnedAt ??= position.index
-        if (members.level < Level.newest) continue
-        this.hasNewestLevel = true
-        if (program.upgrade !== undefined) findings.reach("levelRaised")
+        if (members.level < Level.automatic) continue
+        this.hasAutomaticLevel = true
+        if (members.level > (program.upgrade?.level ?? Level.newest)) findings.reach("levelRaised")
         return
       }
     })

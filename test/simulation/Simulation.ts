@@ -220,7 +220,7 @@ const run = (
     // succeed.
     if (mode === "safety") {
       yield* world.until(() => operators.cutoverIndex !== 0, "a cutover")
-      yield* world.until(() => operators.hasNewestLevel, "the newest level")
+      yield* world.until(() => operators.hasAutomaticLevel, "the automatic raise")
     }
     yield* world.until(() => !nemesis.isRemoving, "the end of a removal")
     world.isOver = true
@@ -326,7 +326,7 @@ const settle = (world: World, { clients, healed, operators }: Settling) =>
       if (reason !== undefined)
         world.findings.violated("liveness", `${name} has renounced: ${reason}`)
     }
-    // A node may have applied more entries in the meantime, for example during a rewrite.
+    // A node may have applied more entries in the meantime.
     while (!haveAppliedAll()) yield* catchUp
     checkDisks(world, operators.cutoverIndex, names)
   })

@@ -13,7 +13,7 @@ import * as RowChecksum from "../../../src/domain/names/RowChecksum.ts"
 import type { Client } from "../../../src/layers/procedures/ProcedureClient.ts"
 import { Keystore } from "../../../src/services/encryption/Keystore.ts"
 import { NodeStatus, unreadyOf } from "../../../src/services/node/NodeStatus.ts"
-import { type Task, tasks } from "../operators/Tasks.ts"
+import { rewrite, type Task, tasks } from "../operators/Tasks.ts"
 import { groupId } from "../SimulatedDisk.ts"
 import { quietKeys, type Scene } from "./Scene.ts"
 import { flips, keysOf } from "./StateFaults.ts"
@@ -25,8 +25,8 @@ function rolesOf({ members, world }: Scene): readonly [string, string, string] {
   return [leader, one!, other!]
 }
 
-const rewrite = (client: Client) =>
-  Effect.andThen(client.rotateDek({ purpose: "storage" }), client.rewrite)
+const rewriteUnderNewKey = (client: Client) =>
+  Effect.andThen(client.rotateDek({ purpose: "storage" }), rewrite(client))
 
 /** Runs a cutover, a rewrite, a scrub or a change of the membership, which may fail. */
 const operate = Effect.fnUntraced(function* (scene: Scene, keeper: string) {
@@ -34,7 +34,9 @@ const operate = Effect.fnUntraced(function* (scene: Scene, keeper: string) {
   const leaving = world.pick(members.filter((name) => name !== keeper)) as NodeName
   const isEncrypted = stage.history.now.sidecar.raftEnvelopeCutoverIndex !== 0
   const procedures: ReadonlyArray<readonly [string, Task]> = [
-    isEncrypted ? ["rewrite", (_, client) => rewrite(client)] : ["encrypt", tasks.encrypt],
+    isEncrypted
+      ? ["rewrite", (_, client) => rewriteUnderNewKey(client)]
+      : ["encrypt", tasks.encrypt],
     isEncrypted ? ["scrub", tasks.scrub] : ["transfer", tasks.transfer],
     members.length > 3
       ? ["remove", (_, client) => client.removeMember(leaving)]
@@ -165,7 +167,7 @@ const damagedDonor = Effect.fnUntraced(function* (scene: Scene) {
   yield* scene.loseFile(victim)
 })
 
-/** After an upgrade, only a rebuilt member has checksums. A rewrite must take the same steps everywhere. */
+/** After an upgrade, only a rebuilt member has checksums. Both kinds of file must copy to the same rows. */
 const mixedFormats = Effect.fnUntraced(function* (scene: Scene) {
   const { stage, world } = scene
   const [leader, victim] = rolesOf(scene)
@@ -173,8 +175,8 @@ const mixedFormats = Effect.fnUntraced(function* (scene: Scene) {
   yield* scene.caughtUp
   yield* scene.loseFile(victim)
   yield* scene.repaired
-  yield* scene.ask(leader, rewrite)
-  yield* world.until(() => Boolean(stage.history.now.resealing?.endedIndex), "the rewrite ends")
+  yield* scene.ask(leader, rewriteUnderNewKey)
+  yield* world.until(() => stage.history.now.resealing !== undefined, "the rewrite's entry")
 })
 
 /** A follower's volume goes back in time. It stays out of Raft, also after a restart and in a new term. */

@@ -6,7 +6,7 @@ import * as Random from "effect/Random"
 import { SpaceLow } from "../../../src/domain/engine/Errors.ts"
 import type { Client } from "../../../src/layers/procedures/ProcedureClient.ts"
 import type { Scene } from "../damage/Scene.ts"
-import { tasks } from "../operators/Tasks.ts"
+import { rewrite, tasks } from "../operators/Tasks.ts"
 import * as Callers from "./Callers.ts"
 import { Lifetimes, livesOn } from "./Lifetimes.ts"
 import type { WallClocks } from "./WallClocks.ts"
@@ -119,7 +119,7 @@ const operate = Effect.fnUntraced(function* (scene: Scene) {
     (yield* insist("cutover", (client) => tasks.encrypt(stage, client)))
   if (isSealed)
     yield* insist("rewrite", (client) =>
-      Effect.andThen(client.rotateDek({ purpose: "storage" }), client.rewrite)
+      Effect.andThen(client.rotateDek({ purpose: "storage" }), rewrite(client))
     )
   yield* rest
   if (members.length > 1) yield* scene.loseFile(world.pick(members)!)

@@ -90,7 +90,7 @@ const scrubBeforeRewrite: Situation = {
     world.network.lateMillis.set(memberId, 800)
     world.endsAfter(2_000, () => world.network.lateMillis.delete(memberId))
     yield* untilKnown(client, client.rewrite)
-    yield* world.until(() => Boolean(history.now.resealing?.endedIndex), "the rewrite ends")
+    yield* world.until(() => history.now.resealing !== undefined, "the rewrite's entry")
     yield* Effect.ignore(
       (yield* connect(stage, laggard)).call("ScrubMember", { memberId, again: true })
     )

@@ -84,7 +84,7 @@ export const claims: { readonly [T in Operations.Tag]?: Claim<T> } = {
     holds: (state, { payload }) => !hasKey(state, payload.keyId),
     touches: (state, { keyId }) => hasKey(state, keyId)
   },
-  Rewrite: {
+  RewriteByCopy: {
     holds: ({ resealing }, { result }) =>
       resealing?.keyId === result.keyId && resealing.begunIndex === result.index
   },
@@ -131,8 +131,15 @@ export const claims: { readonly [T in Operations.Tag]?: Claim<T> } = {
   },
   UpgradeFinish: {
     holds: ({ members }, { result }) =>
+      members.level === result.level && result.level >= Level.automatic,
+    touches: ({ members }) => members.level,
+    rivals: ["UpgradeToNewest", "RewriteByCopy"]
+  },
+  UpgradeToNewest: {
+    holds: ({ members }, { result }) =>
       members.level === result.level && result.level === Level.newest,
-    touches: ({ members }) => members.level
+    touches: ({ members }) => members.level,
+    rivals: ["UpgradeFinish", "RewriteByCopy"]
   },
   KvRaiseRevision: { holds: ({ applied }, { payload }) => applied.revision >= payload.atLeast },
   MemberInvite: {
@@ -171,7 +178,7 @@ export const claims: { readonly [T in Operations.Tag]?: Claim<T> } = {
   AccessOpen: {
     holds: ({ members }) => members.access.size === 0 && !members.isClosed,
     touches: ({ members }) => members.isClosed,
-    rivals: ["AccessAdd", "AccessRemove", "UpgradeFinish"]
+    rivals: ["AccessAdd", "AccessRemove", "UpgradeFinish", "UpgradeToNewest"]
   },
   AccessRenewKey: {
     holds: (state, { initial, payload, result }) =>

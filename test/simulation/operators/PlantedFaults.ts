@@ -32,7 +32,7 @@ export const all: Readonly<Record<string, PlantedFault>> = {
         to: "{ nodes }"
       }
     ],
-    violation: /^refusal: UpgradeFinish/,
+    violation: /^refusal: UpgradeToNewest/,
     seed: Directed.seedOf("upgradeStopsHalfway")
   },
   removalNotResumed: {
@@ -93,7 +93,13 @@ export const all: Readonly<Record<string, PlantedFault>> = {
     seed: 108
   },
   statusHidesEncryption: {
-    edits: [{ file: "domain/engine/Unfinished.ts", from: "...encryptionOf(facts),", to: "" }],
+    edits: [
+      {
+        file: "domain/engine/Unfinished.ts",
+        from: "...(encryption.length > 0 ? encryption : rewriteOf(facts)),",
+        to: ""
+      }
+    ],
     violation: /^status: it passes/,
     seed: 226
   },

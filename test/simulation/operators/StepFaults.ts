@@ -21,8 +21,9 @@ type Kind = (typeof kinds)[number]
 
 /** The faults that are most dangerous at a step. Half of the runs aim them at that step every time. */
 const worstAt: Readonly<Record<string, Kind>> = {
-  Rewrite: "lateMessages",
+  RewriteByCopy: "lateMessages",
   UpgradeFinish: "pause",
+  UpgradeToNewest: "pause",
   AccessRenewKey: "slowRequest",
   SlotsRemove: "interruption",
   MemberAdd: "interruption",

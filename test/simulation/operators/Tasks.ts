@@ -18,6 +18,7 @@ import * as EncryptEverything from "../../../src/layers/procedures/EncryptEveryt
 import * as EncryptionAudit from "../../../src/layers/procedures/EncryptionAudit.ts"
 import * as Procedure from "../../../src/layers/procedures/Procedure.ts"
 import { type Client, untilKnown } from "../../../src/layers/procedures/ProcedureClient.ts"
+import * as Rewrite from "../../../src/layers/procedures/Rewrite.ts"
 import * as RollingScrub from "../../../src/layers/procedures/RollingScrub.ts"
 import { Introductions } from "../../../src/services/admission/Introductions.ts"
 import { identityOf } from "../../support/NodeIdentities.ts"
@@ -59,6 +60,10 @@ export interface Stage {
 export type Task = (stage: Stage, client: Client, entry: string) => Effect.Effect<unknown, unknown>
 
 const silent = () => Effect.void
+
+/** Runs `encryption rewrite`: the entry, and the copy of every member. */
+export const rewrite = (client: Client): Effect.Effect<unknown, unknown> =>
+  Rewrite.run(client, silent, silent)
 
 /** Runs `work`, and requires that `holds` was true of its result at some moment meanwhile. */
 const claiming = <A, E>(

@@ -17,7 +17,7 @@ import {
   usesExposedKey,
   votersOf
 } from "../operators/ClusterHistory.ts"
-import type { Stage } from "../operators/Tasks.ts"
+import { rewrite, type Stage } from "../operators/Tasks.ts"
 import { hasPlaintext } from "../SimulatedDisk.ts"
 import type { Watchers } from "../Watchers.ts"
 
@@ -32,11 +32,10 @@ function pendingOf({
   world
 }: Stage): ReadonlyArray<string> {
   const state = history.now
-  const { members, resealing, sidecar } = state
+  const { members, sidecar } = state
   const pending: Array<string> = []
   if (world.cluster.readyLeader() === undefined) pending.push("there is no leader")
   if (usesExposedKey(state)) pending.push("a removed KEK has wrapped a key that is in use")
-  if (resealing?.endedIndex === 0) pending.push("the rewrite has not ended")
   for (const [name, knownKeys] of compromised) {
     if (removedPlainly.has(name) || namesOf(state).includes(name as never)) continue
     if (keysInUse(state).some(({ id }) => knownKeys.includes(id)))
@@ -76,11 +75,12 @@ function procedureOf(
   client: Client,
   remedy: string
 ): Effect.Effect<unknown, unknown> | undefined {
-  const { purge, sidecar } = history.now
+  const { purge, resealing, sidecar } = history.now
   if (remedy === "run: sealog compact" && sidecar.rewrappedIndex !== 0)
     return Procedure.run(Compact.make(client))
   if (remedy === "run: sealog encryption enable" && !world.findings.reached.has("clean audit"))
     return Procedure.run(EncryptEverything.make(client))
+  if (remedy === "run: sealog encryption rewrite" && resealing !== undefined) return rewrite(client)
   // A delayed copy of `PurgeBegin` begins another purge.
   if (remedy === "run: sealog purge --resume" && purge?.stage !== "finished")
     return Procedure.run(Purge.make(client, { resume: true }))
