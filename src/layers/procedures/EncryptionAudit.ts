@@ -44,7 +44,7 @@ const whyFile: Record<FileHistory.Reason, string> = {
   notWrittenAnew:
     "it has never been scrubbed, and the audit cannot check the file's unused space; run `encryption scrub`",
   lastClearUnknown:
-    "it may have been scrubbed too early, because no rewrite has finished yet; run `encryption rewrite`, then `encryption scrub --again`",
+    "it may have been scrubbed too early, because no rewrite has finished yet; run `encryption rewrite`",
   writtenAnewTooEarly: "it was scrubbed too early, before all plaintext had been removed"
 }
 

@@ -31,7 +31,9 @@ describe("a client's `ClusterOperations` service", () => {
           // `encryptEverything` asks for these.
           ...["EncryptionPreflight", "EncryptionRoom"],
           ...["MemberClock", "MemberExpire", "MemberRoom", "MemberStanding", "ReplicaCloseSession"],
-          ...["ReplicaOpenSession", "ReplicaPropose", "ReplicaProposeOnce", "ReplicaRead"]
+          ...["ReplicaOpenSession", "ReplicaPropose", "ReplicaProposeOnce", "ReplicaRead"],
+          // A rewrite is a procedure, of which the second is one step. The first is always refused.
+          ...["Rewrite", "RewriteByCopy"]
         ])
         expect(methods).toContain("accessList")
       })

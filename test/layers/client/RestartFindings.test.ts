@@ -68,12 +68,7 @@ describe("while a member reports RestartUnsafe", () => {
         const warned = { code: 0, stderr: finding }
         yield* raise
         expect(yield* sealog("upgrade finish")).toMatchObject(warned)
-        for (const step of [
-          "enable-storage-envelope",
-          "enable-raft-envelope",
-          "rewrite",
-          "scrub"
-        ]) {
+        for (const step of ["enable-storage-envelope", "enable-raft-envelope", "rewrite"]) {
           expect(yield* sealog("encryption enable --yes --backup", file)).toMatchObject({
             code: 1,
             stderr: finding
@@ -83,6 +78,7 @@ describe("while a member reports RestartUnsafe", () => {
         }
         for (const line of [
           "encryption enable",
+          "encryption scrub --again",
           "check",
           "purge --grace 0",
           "snapshot save --out -"

@@ -3,8 +3,8 @@ import { expect, it } from "vitest"
 import { idleMillisMax, type Poll, Tracker } from "../../../src/layers/http/EncryptionProgress.ts"
 import { steps } from "../../../src/layers/procedures/EncryptEverything.ts"
 
-/** Two members that have completed `stepCount` steps. `status` and `rewrite` are those of n2. */
-const poll = (stepCount: number, { rewrite, ...status }: Record<string, unknown> = {}) => {
+/** Two members that have completed `stepCount` steps. `status` is that of n2. */
+const poll = (stepCount: number, status: Record<string, unknown> = {}) => {
   const phase = stepCount >= 3 ? 2 : Math.min(stepCount, 1)
   return {
     members: [{}, {}],
@@ -12,7 +12,6 @@ const poll = (stepCount: number, { rewrite, ...status }: Record<string, unknown>
       { nodeName: "n1", phase },
       { nodeName: "n2", phase, ...status }
     ],
-    encryption: [{}, { status: { rewrite } }],
     completedSteps: steps.slice(0, stepCount),
     isUnfinished: stepCount > 0 && stepCount < 5
   } as unknown as Poll
@@ -23,7 +22,7 @@ const first = (seen: Poll) => new Tracker().observe(seen, 0)
 it("while a cluster is being encrypted, the web page's progress names the current step, and whether that step is working or about to start", () => {
   const tracker = new Tracker()
   const polls = [
-    ...[poll(0), poll(1), poll(3), poll(3, { rewrite: pass }), poll(4)],
+    ...[poll(0), poll(1), poll(3), poll(4)],
     ...[poll(4, { scrub: pass }), poll(4), poll(4, { scrubWaitsFor: "readers" })],
     ...[poll(5, { audit: pass }), poll(5)]
   ]
@@ -31,7 +30,6 @@ it("while a cluster is being encrypted, the web page's progress names the curren
     undefined,
     { step: "dryRun", isWorking: false },
     { step: "rewrite", isWorking: false },
-    { step: "rewrite", isWorking: true, detail: "2,000 of about 50,000" },
     { step: "scrub", isWorking: false },
     { step: "scrub", isWorking: true, detail: "n2, 2,000 of about 50,000" },
     { step: "scrub", isWorking: false },
@@ -49,11 +47,10 @@ it("the web page shows an encryption as stopped after `idleMillisMax` without ac
   expect(tracker.observe(poll(4), idleMillisMax)).toBeUndefined()
 })
 
-it("the web page shows an unfinished encryption as stopped at once if it never saw it running, disk space is low, or a member does not answer", () => {
+it("the web page shows an unfinished encryption as stopped at once if it never saw it running, or a member does not answer", () => {
   expect(first(poll(4))).toBeUndefined()
   const tracker = new Tracker()
-  tracker.observe(poll(3, { rewrite: pass }), 0)
-  expect(tracker.observe(poll(3, { rewrite: { ...pass, spaceLow: {} } }), 1)).toBeUndefined()
+  expect(tracker.observe(poll(4, { scrub: pass }), 0)).toBeDefined()
   expect(tracker.observe({ ...poll(4), statuses: poll(4).statuses.slice(1) }, 2)).toBeUndefined()
 })
 
@@ -69,8 +66,8 @@ it("the web page keeps showing the scrub as the current step while the members s
   expect(tracker.observe({ ...poll(5), isUnfinished: true }, 1)).toMatchObject({ step: "scrub" })
 })
 
-it("the web page does not show a rewrite, scrub or audit that runs on its own as progress in encrypting the whole cluster", () => {
-  expect(first({ ...poll(3, { rewrite: pass }), isUnfinished: false })).toBeUndefined()
+it("the web page does not show a scrub or audit that runs on its own as progress in encrypting the whole cluster", () => {
+  expect(first({ ...poll(4, { scrub: pass }), isUnfinished: false })).toBeUndefined()
   expect(first(poll(3, { scrub: pass }))).toBeUndefined()
   expect(first(poll(4, { audit: pass }))).toBeUndefined()
 })

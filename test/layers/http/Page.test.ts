@@ -257,16 +257,12 @@ describe("the web page", () => {
           completedSteps: ["storageEnvelope", "dryRun", "cutover", "rewrite"],
           nodes: [leader, member("n2", { isReachable: false })]
         })
-        const { page, tell } = yield* opened(silent)
+        const { page } = yield* opened(silent)
         const text = yield* Effect.promise(() => page.locator("main").innerText())
         assert.match(text, /one member at a time\s+unknown: no answer from n2/)
         assert.include(text, "Key names sealed on 1 of 2, the rest unknown")
         assert.match(text, /quota used\s+50 %/)
         assert.notMatch(text, /not done|Encrypt everything…/)
-        yield* tell(state({ completedSteps: silent.completedSteps.slice(0, 3), isRewriting: true }))
-        yield* Effect.promise(() =>
-          page.locator("#run-steps .running", { hasText: "existing values" }).waitFor()
-        )
       }).pipe(Effect.scoped)
   )
 

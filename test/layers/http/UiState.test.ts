@@ -73,15 +73,15 @@ describe("the state of the web page", () => {
   })
 
   it("says `Encrypting` only while a member works, and never hides another urgent problem", () => {
-    const progress = { step: "rewrite", isWorking: true, detail: "3 of about 9" } as const
-    expect(pageOf(viewAfter(3), { progress })).toMatchObject({
-      headline: "Encrypting, step 4 of 6: Seal existing values",
-      rows: "done, done, done, running: 3 of about 9, waiting, waiting",
+    const progress = { step: "scrub", isWorking: true, detail: "3 of about 9" } as const
+    expect(pageOf(viewAfter(4), { progress })).toMatchObject({
+      headline: "Encrypting, step 5 of 6: Seal them and scrub old files, one member at a time",
+      rows: "done, done, done, done, running: 3 of about 9, waiting",
       attention: [],
       buttons: ["audit"]
     })
     const attention = [advice, { isUrgent: true, what: "damage", do: "repair" }]
-    expect(pageOf({ ...viewAfter(3), attention }, { progress }).headline).toBe("Action needed")
+    expect(pageOf({ ...viewAfter(4), attention }, { progress }).headline).toBe("Action needed")
     expect(pageOf(viewAfter(1), { progress: { step: "dryRun", isWorking: false } })).toMatchObject({
       headline: "Partly encrypted",
       attention: [{ do: "enable" }],

@@ -2,6 +2,7 @@
  * Closing a node or a client ends the calls that outlive its layer. Leases and the deadlines of clients last
  * an hour here, so a call that waits for one fails its test.
  */
+
 import { describe, expect, it } from "@effect/vitest"
 import * as Cause from "effect/Cause"
 import * as Context from "effect/Context"
@@ -24,6 +25,7 @@ import * as Member from "../../../src/layers/node/Member.ts"
 import * as Sealog from "../../../src/layers/node/Sealog.ts"
 import * as ClientProcedures from "../../../src/layers/operations/ClientProcedures.ts"
 import * as NodeProcedures from "../../../src/layers/operations/NodeProcedures.ts"
+import { run as runProcedure } from "../../../src/layers/procedures/Procedure.ts"
 import * as Kv from "../../../src/layers/program/Kv.ts"
 import * as KvValues from "../../../src/layers/program/KvValues.ts"
 import { MemoryDisk } from "../../../src/layers/storage/MemoryDisk.ts"
@@ -242,7 +244,7 @@ it.live("closing a node ends a cutover and the calls that wait for it, at any st
       cutover: Cutover.use(({ enableRaftEnvelope }) => enableRaftEnvelope),
       rotation: EncryptionAdmin.use(({ rotateDek }) => rotateDek({ purpose: "storage" })),
       level: ClusterAdmin.use(({ raiseLevel }) => raiseLevel),
-      rewrite: EncryptionAdmin.use(({ rewrite }) => rewrite),
+      rewrite: runProcedure(NodeProcedures.encryptEverything()),
       put
     }
     for (let turnCount = 0; turnCount < 24; turnCount++) {

@@ -5,16 +5,16 @@ import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Logger from "effect/Logger"
 import * as TestClock from "effect/testing/TestClock"
-import { NodeName } from "../../../src/domain/Ids.ts"
+import { LeaseId, NodeName } from "../../../src/domain/Ids.ts"
 import * as Sealog from "../../../src/layers/node/Sealog.ts"
 import { MemoryDisk } from "../../../src/layers/storage/MemoryDisk.ts"
 import { QuiescenceBarrier } from "../../../src/services/cutover/QuiescenceBarrier.ts"
 import { WrapFlag } from "../../../src/services/cutover/WrapFlag.ts"
-import { EncryptionAdmin } from "../../../src/services/encryption/EncryptionAdmin.ts"
 import { NodeStatus } from "../../../src/services/node/NodeStatus.ts"
 import { KvStore } from "../../../src/services/requests/KvStore.ts"
+import { Leases } from "../../../src/services/requests/Leases.ts"
 import { kek } from "../../support/MemoryNode.ts"
-import { enableStorage, put, text } from "../../support/NodeCalls.ts"
+import { put, text } from "../../support/NodeCalls.ts"
 
 /** The method that throws at its next call. */
 let armed: string | undefined
@@ -60,18 +60,18 @@ it.effect(
 )
 
 it.effect(
-  "the task that re-encrypts stored values finishes despite an unexpected exception, and the status lists it in `failedTasks`",
+  "a lease expires despite an unexpected exception in that task, and the status lists it in `failedTasks`",
   () =>
     Effect.gen(function* () {
-      const admin = yield* EncryptionAdmin
-      yield* put("a", "1")
-      yield* enableStorage
+      const leaseId = LeaseId.make("1".repeat(32))
+      const store = yield* KvStore
+      yield* Leases.use(({ grant }) => grant({ leaseId, ttlMillis: 3_000 }))
+      yield* store.put(text("a"), text("1"), { lease: leaseId })
       armed = "state"
-      yield* admin.rewrite
-      yield* TestClock.adjust(1_000)
+      yield* TestClock.adjust(10_000)
       const { failedTasks, halted } = (yield* NodeStatus).read()
-      expect([failedTasks, halted]).toEqual([["rewrite"], undefined])
-      while (admin.status().rewrite?.endedIndex === 0) yield* TestClock.adjust(1_000)
+      expect([failedTasks, halted]).toEqual([["lease expiry"], undefined])
+      expect(yield* store.get(text("a"))).toBeUndefined()
     }).pipe(Effect.provide(node()))
 )
 

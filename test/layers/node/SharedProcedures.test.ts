@@ -293,7 +293,7 @@ describe("a scrub of a log in a database", () => {
         database.fencesAt = part
         expect((yield* database.open(options)(Effect.flip(encrypt)))._tag).toBe("NodeStopped")
         yield* Effect.gen(function* () {
-          expect((yield* ownAudit).values.clearCount, "the rewrite has ended").toBe(0)
+          expect((yield* EncryptionAdmin).status().rewrite, "the rewrite is ordered").toBeDefined()
           expect(auditReasons(yield* audit)).not.toEqual([])
           expect((yield* encrypt).isClean).toBe(true)
         }).pipe(database.open(options))

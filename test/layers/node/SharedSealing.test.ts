@@ -13,7 +13,7 @@ import * as TemporaryDirectory from "../../../scripts/processes/TemporaryDirecto
 import { SharedLogUnavailable } from "../../../src/domain/database-log/Errors.ts"
 import { KeyEncryptionKey } from "../../../src/domain/encryption/DataKey.ts"
 import * as SnapshotFile from "../../../src/domain/snapshot/SnapshotFile.ts"
-import { EncryptionAdmin, NodeName } from "../../../src/index.ts"
+import { EncryptionAdmin, NodeName, NodeProcedures, runProcedure } from "../../../src/index.ts"
 import type { StoredLog } from "../../../src/layers/database-log/MemoryDatabase.ts"
 import * as SharedSealingLive from "../../../src/layers/database-log/SharedSealingLive.ts"
 import { take as takeSnapshot } from "../../../src/layers/database-log/Snapshot.ts"
@@ -34,7 +34,15 @@ import {
 } from "../../../src/shared.ts"
 import * as Fibers from "../../support/Fibers.ts"
 import { kek, memoryNode } from "../../support/MemoryNode.ts"
-import { cutOver, enableStorage, get, put, ready, status } from "../../support/NodeCalls.ts"
+import {
+  cutOver,
+  enableStorage,
+  get,
+  orderRewrite,
+  put,
+  ready,
+  status
+} from "../../support/NodeCalls.ts"
 
 const log = "orders"
 const name = "patients/jane-doe"
@@ -199,8 +207,9 @@ describe("the snapshots of an encrypted log in a database", () => {
         const admin = yield* EncryptionAdmin
         const { keys } = admin.status()
         for (const { purpose } of keys) yield* admin.rotateDek({ purpose })
-        yield* admin.rewrite
-        while (admin.status().rewrite?.endedIndex === 0) yield* get(name)
+        yield* orderRewrite
+        yield* runProcedure(NodeProcedures.compact())
+        assert.isAbove(admin.status().rewrite!.endedIndex, 0)
         return keys
       }).pipe(Effect.provide(database.open(required)))
       yield* Effect.gen(function* () {

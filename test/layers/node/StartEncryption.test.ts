@@ -31,7 +31,7 @@ import { MemoryDatabase, MovableNode, SharedLogMemory, SharedNode } from "../../
 import { inTime, until } from "../../support/FrontedCluster.ts"
 import { LogLines } from "../../support/LogLines.ts"
 import { kek } from "../../support/MemoryNode.ts"
-import { cutOver, enableStorage } from "../../support/NodeCalls.ts"
+import { cutOver, enableStorage, orderRewrite } from "../../support/NodeCalls.ts"
 import { stopAt } from "../operations/Program.ts"
 
 const nodeName = NodeName.make("n1")
@@ -59,6 +59,7 @@ const session = Effect.fnUntraced(function* (node, work = Effect.void, provider 
 })
 
 const finished = { phase: 2, unfinished: [], stored: value, warnings: [] }
+const raised = { ...finished, warnings: [expect.stringContaining("raises the store to level 13")] }
 const untouched = { phase: 0, stored: value, steps: [] }
 
 const singleNodes = {
@@ -121,7 +122,7 @@ describe.each(Object.entries(singleNodes))("a single node with a KEK (layer: %s)
       )
       const isClean = Effect.sync(() => expect(plaintextIn(directory)).toEqual([]))
       expect(yield* session(node({ beginSealed: true }), isClean)).toMatchObject({
-        ...finished,
+        ...raised,
         steps: ["storageEnvelope", "dryRun", "cutover", "rewrite", "scrub", "audit"]
       })
     })
@@ -149,9 +150,9 @@ describe.each(Object.entries(singleNodes))("a single node with a KEK (layer: %s)
         const old = session(nodeOf({ directory, beginSealed }), Effect.andThen(encrypt, write))
         yield* Effect.provideService(old, LevelLimit, 9)
         expect(new Scanner([name]).searchDirectory(directory)).not.toEqual([])
-        const raised = yield* session(nodeOf({ directory, beginSealed: false }))
-        expect(raised).toMatchObject({ level: 12, unfinished: [{}] })
-        expect(yield* session(nodeOf({ directory }))).toMatchObject(finished)
+        const opened = yield* session(nodeOf({ directory, beginSealed: false }))
+        expect(opened).toMatchObject({ level: 12, unfinished: [{}] })
+        expect(yield* session(nodeOf({ directory }))).toMatchObject(raised)
         expect(plaintextIn(directory)).toEqual([])
       })
   )
@@ -161,13 +162,14 @@ describe.each(Object.entries(singleNodes))("a single node with a KEK (layer: %s)
       const { directory, node } = yield* plaintextStore(nodeOf)
       writeFileSync(join(directory, ".gitkeep"), "")
       const rotate = EncryptionAdmin.use((admin) =>
-        Effect.andThen(admin.rotateDek({ purpose: "storage" }), admin.rewrite)
+        Effect.andThen(admin.rotateDek({ purpose: "storage" }), orderRewrite)
       )
+      const rotating = { ...finished, unfinished: [{ step: "compact" }] }
       expect(yield* session(node({ beginSealed: true }), rotate)).toMatchObject({
-        ...finished,
+        ...rotating,
         warnings: [expect.stringContaining(".gitkeep")]
       })
-      expect(yield* session(node({ beginSealed: true }))).toMatchObject({ ...finished, steps: [] })
+      expect(yield* session(node({ beginSealed: true }))).toMatchObject({ ...rotating, steps: [] })
     })
   )
 })
@@ -184,24 +186,21 @@ describe("a single node whose state is damaged", () => {
     return node
   })
 
-  it.live("does not begin to encrypt, so that it still opens in plaintext", () =>
-    Effect.gen(function* () {
-      const node = yield* damaged(Effect.void)
-      for (const _ of ["found by the scan", "known from the mark"]) {
-        const refusal = yield* Effect.flip(session(node({ beginSealed: true })))
-        expect(refusal.message).toMatch(/is damaged.* Pass beginSealed: false/)
-      }
-      expect(yield* session(node({ beginSealed: false }))).toMatchObject(untouched)
-    })
-  )
-
-  it.live("serves without a rewrite if its log is encrypted", () =>
-    Effect.gen(function* () {
-      const node = yield* damaged(Effect.andThen(enableStorage, cutOver))
-      const status = yield* session(node(), write)
-      expect(status).toMatchObject({ stored: value, steps: [], damage: {} })
-      expect(status.halted).toBeUndefined()
-    })
+  it.live.each([
+    ["plaintext", Effect.void],
+    ["encrypted", Effect.andThen(enableStorage, cutOver)]
+  ] as const)(
+    "stops its copy, names the damage, and serves at each start (its log was %s)",
+    ([, begin]) =>
+      Effect.gen(function* () {
+        const node = yield* damaged(begin)
+        for (const _ of ["found by the copy", "known from the mark"]) {
+          const status = yield* session(node({ beginSealed: true }), write)
+          expect(status).toMatchObject({ phase: 2, stored: value, damage: {} })
+          expect(status.warnings.join()).toMatch(/older plaintext is left.*damaged.*--skip-damaged/)
+          expect(status.halted).toBeUndefined()
+        }
+      })
   )
 })
 

@@ -61,10 +61,6 @@ const shareBeside = Effect.fnUntraced(function* (
 })
 
 it.effect.each([
-  [0, { isUrgent: true }, 1],
-  [10, { isUrgent: true }, 0.5],
-  [100, { isUrgent: true }, 0.24],
-  [5_000, { isUrgent: true }, 0.1],
   [0, {}, 1],
   [10, {}, 0.5],
   [100, {}, 0.1],
@@ -137,7 +133,7 @@ describe("on the system clock, a background job's step of 100 ms", () => {
       now.mockReturnValue(100_000_000n)
       loop.mockReturnValue({ idle: 7_000 + waitMillis, active: 0, utilization: 0 })
       counters.reads = rate / 10
-      Effect.runSync(rest({ isUrgent: true }))
+      Effect.runSync(rest())
       return Math.round(Duration.toMillis(sleep.mock.lastCall?.[0] ?? Duration.zero))
     } finally {
       for (const spy of [now, sleep, loop]) spy.mockRestore()
@@ -145,13 +141,13 @@ describe("on the system clock, a background job's step of 100 ms", () => {
   }
 
   it("is followed by a shorter pause if the event loop was idle for part of the step", () => {
-    expect(restAfter({ rate: 160, waitMillis: 0 })).toBe(400)
-    expect(restAfter({ rate: 160, waitMillis: 50 })).toBe(150)
+    expect(restAfter({ rate: 40, waitMillis: 0 })).toBe(400)
+    expect(restAfter({ rate: 40, waitMillis: 50 })).toBe(150)
   })
 
-  it("is followed by a pause of 100 ms if the job is urgent, and only waited for a slow disk while clients are active", () => {
+  it("is followed by a pause of 100 ms if the job only waited for a slow disk while clients are active", () => {
     expect(restAfter({ rate: 10, waitMillis: 99 })).toBe(100)
-    expect(restAfter({ rate: 160, waitMillis: 100 })).toBe(100)
+    expect(restAfter({ rate: 40, waitMillis: 100 })).toBe(100)
   })
 
   it("is followed by no pause if no client is active and the step mostly waited", () => {

@@ -244,7 +244,7 @@ const adviceOf = ({
   const rest =
     exposedKeys.length === 0
       ? ""
-      : `\nanyone who has an old KEK and an old copy of the data still knows the data keys ${exposedKeys.join(", ")}. To stop using these keys, run \`encryption rewrite\`, then \`encryption scrub --again\`, then \`encryption retire-dek\` for each key`
+      : `\nanyone who has an old KEK and an old copy of the data still knows the data keys ${exposedKeys.join(", ")}. To stop using these keys, run \`encryption rewrite\`, then \`encryption retire-dek\` for each key`
   return `${waitsText(waitsFor)}${oldFiles}${files}${rest}`
 }
 

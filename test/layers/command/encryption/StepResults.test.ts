@@ -34,19 +34,18 @@ it.live("`enable-raft-envelope` begins phase 2, but not with `--dry-run`", () =>
   })
 )
 
-it.live("`rewrite` waits for the end and names the key, and `--detach` only starts it", () =>
+it.live("`rewrite` waits for the end and names the key", () =>
   Effect.gen(function* () {
     const { storageKeyId, succeed } = yield* nodeAfter(...cutover)
-    const ended = new RegExp(`ended at index [1-9]\\d*: .* under key ${yield* storageKeyId},`)
-    expect(yield* succeed("rewrite")).toMatch(ended)
-    yield* succeed("rotate-dek --purpose storage")
-    expect(yield* succeed("rewrite --detach")).toContain(
-      `rewrite started: everything will be sealed with key ${yield* storageKeyId};`
-    )
+    for (const _ of ["plaintext", "an old key"]) {
+      const ended = new RegExp(`ended at index [1-9]\\d*: .* under key ${yield* storageKeyId},`)
+      expect(yield* succeed("rewrite")).toMatch(ended)
+      yield* succeed("rotate-dek --purpose storage")
+    }
   })
 )
 
-it.live("`scrub` replaces the files once, and a second time only with `--again`", () =>
+it.live("after a rewrite, `scrub` replaces the files a second time only with `--again`", () =>
   Effect.gen(function* () {
     const { run } = yield* nodeAfter(...cutover, "rewrite")
     const scrubbed = {
@@ -54,7 +53,6 @@ it.live("`scrub` replaces the files once, and a second time only with `--again`"
       stdout: expect.stringMatching(/^1 of 1 members have new files/),
       stderr: expect.stringMatching(/snapshot save.*: scrubbing its files.*: done in \d+ ms/s)
     }
-    expect(yield* run("scrub")).toMatchObject(scrubbed)
     expect(yield* run("scrub")).toMatchObject({
       code: 0,
       stdout: expect.stringMatching(/^none of the 1 members needs a scrub/),
@@ -72,7 +70,7 @@ it.live("`rotate-dek --replaces` rotates once, and `retire-dek` then deletes the
     expect(yield* rotate).toContain(`storage key ${old} rotated at index`)
     const active = yield* storageKeyId
     expect(yield* rotate).toContain(`key ${old} was already rotated; key ${active} has been active`)
-    yield* Effect.forEach(["rewrite", "scrub", `retire-dek ${old}`], succeed)
+    yield* Effect.forEach(["rewrite", `retire-dek ${old}`], succeed)
     const keys = (yield* status).keys.filter(({ purpose }) => purpose === "storage")
     expect(keys.map(({ id }) => id)).toEqual([active])
   })

@@ -31,8 +31,8 @@ it.live.each([
   ({ code, isClean, remains, sentence }) =>
     Effect.gen(function* () {
       const { node } = yield* servedNode
-      const { confirmed, read } = Context.get(node, Audit)
-      const audit = { confirmed, read: Effect.map(read, (member) => ({ ...member, remains })) }
+      const own = Context.get(node, Audit)
+      const audit = { ...own, read: Effect.map(own.read, (member) => ({ ...member, remains })) }
       const { address, endpoint } = yield* serving(Context.add(node, Audit, audit))
       const run = (...line: ReadonlyArray<string>) =>
         Process.sealog("encryption", ...line, "--endpoint", address)
