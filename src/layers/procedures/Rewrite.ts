@@ -18,7 +18,12 @@ import { lastCopyAdvice } from "../../domain/scrub/Errors.ts"
 import * as Idempotent from "../client/Idempotent.ts"
 import * as LevelCheck from "./LevelCheck.ts"
 import type * as Procedure from "./Procedure.ts"
-import { type Client, latestEncryptionStatus, untilKnown } from "./ProcedureClient.ts"
+import {
+  afterKeyChanges,
+  type Client,
+  latestEncryptionStatus,
+  untilKnown
+} from "./ProcedureClient.ts"
 import * as RollingScrub from "./RollingScrub.ts"
 import * as RoomCheck from "./RoomCheck.ts"
 
@@ -68,7 +73,7 @@ export const earlierResultOf = (rewrite: RewriteStatus): Result =>
 
 /** Proposes the entry, and waits until the connected node has applied it, or a newer one. */
 export const order = Effect.fnUntraced(function* (client: Client) {
-  const start = yield* untilKnown(client, client.rewrite)
+  const start = yield* afterKeyChanges(client, client.rewrite)
   return resultOf({ ...start, ...(yield* statusSince(client, start.index)) }, false)
 })
 
