@@ -62,7 +62,8 @@ it.live(
           expect(holder.searchDirectory(join(directory, part)), part).toEqual(DeletedSecrets.all)
         }
       }
-      expect(yield* searchBackup("before")).toEqual([DeletedSecrets.deleted.name, ...live])
+      // A backup has neither the history nor the results of sessions.
+      expect(yield* searchBackup("before")).toEqual(live)
 
       const [aside, stray] = ["state/damaged", "copy"].map((name) => join(learner.directory, name))
       mkdirSync(aside!)
