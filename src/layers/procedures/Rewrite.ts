@@ -36,6 +36,7 @@ export type Progress = {
   readonly status: RewriteStatus
 }
 
+/** A progress event of a rewrite. */
 export type Event = Progress | RollingScrub.Event
 export type Result = SuccessOf<"RewriteByCopy"> & RewriteStatus
 
