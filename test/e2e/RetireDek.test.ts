@@ -4,6 +4,7 @@ import { assert, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as PlainClient from "../../scripts/processes/PlainClient.ts"
 import * as AccessFile from "../../src/domain/access/AccessFile.ts"
+import * as Endpoint from "../../src/domain/Endpoint.ts"
 import * as ProcessCluster from "../support/ProcessCluster.ts"
 import * as Process from "../support/ProcessSealog.ts"
 
@@ -15,8 +16,7 @@ it.live(
       const client = yield* cluster.clientOf(...cluster.names)
       yield* client.put("k", "under the old key")
       const { replacedKeyId: old } = yield* client.rotateDek({ purpose: "storage" })
-      const address = cluster.endpointOf(cluster.names[0]!)
-      const endpoint = ["--endpoint", `${address.host}:${address.port}`]
+      const endpoint = ["--endpoint", cluster.endpoints.map(Endpoint.format).join()]
       const encryption = (...given: ReadonlyArray<string>) =>
         Process.sealog("encryption", ...given, ...endpoint)
       const { keys } = yield* client.encryptionStatus
