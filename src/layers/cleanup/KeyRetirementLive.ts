@@ -23,10 +23,12 @@ import * as Level from "../../domain/level/Level.ts"
 import * as ClusterKeyId from "../../domain/members/ClusterKeyId.ts"
 import { KeyRetirement, type RetireOptions } from "../../services/cleanup/KeyRetirement.ts"
 import { AppliedState } from "../../services/engine/AppliedState.ts"
+import { LogCompaction } from "../../services/engine/LogCompaction.ts"
 import { RaftEngine } from "../../services/engine/RaftEngine.ts"
 import { Sidecar } from "../../services/engine/Sidecar.ts"
 import { Coordinator } from "../../services/requests/Coordinator.ts"
 import { RaftLogStore } from "../../services/storage/RaftLogStore.ts"
+import { StateStore } from "../../services/storage/StateStore.ts"
 import * as LeadingTerm from "../administration/LeadingTerm.ts"
 
 const make = Effect.gen(function* () {
@@ -36,13 +38,17 @@ const make = Effect.gen(function* () {
   const leading = yield* LeadingTerm.make
   const log = yield* RaftLogStore
   const { betweenRounds } = yield* RaftEngine
+  const { forget } = yield* LogCompaction
+  const { flush } = yield* StateStore
   /**
    * Another process may keep a cache of a database's log that it has not copied since the rewrite. It cannot
    * use that cache once the entries after it are gone. A failed write stops the node.
    */
   const outdateCaches = Effect.suspend(() =>
     isLeftToCopies(applied.resealing) && log.compactsAnew?.() === true
-      ? Effect.catch(log.writeAnew, (failure) => betweenRounds(Effect.fail(failure)))
+      ? Effect.catch(Effect.andThen(flush, forget(applied.position.index)), (failure) =>
+          betweenRounds(Effect.fail(failure))
+        )
       : Effect.void
   )
 
@@ -107,5 +113,5 @@ const make = Effect.gen(function* () {
 export const layer: Layer.Layer<
   KeyRetirement,
   never,
-  AppliedState | Coordinator | RaftEngine | RaftLogStore | Sidecar
+  AppliedState | Coordinator | LogCompaction | RaftEngine | RaftLogStore | Sidecar | StateStore
 > = Layer.effect(KeyRetirement, make)

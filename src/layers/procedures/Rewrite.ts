@@ -143,11 +143,13 @@ export const run = Effect.fnUntraced(function* (
       yield* requireRoom(client, status, report)
       yield* warn(warnings)
       yield* LevelCheck.raise(client)
-    }
+    } else if (earlier.isByCopy === true) yield* requireRoomToResume(client)
     result = earlier === undefined ? yield* order(client) : earlierResultOf(earlier)
     yield* requireUndamaged(client)
-    if (result.isByCopy !== true) continue
-    const copies = RollingScrub.run(client, { again: false, through: result.begunIndex }, report)
+    // A store that began encrypted has nothing to copy. A rewrite of 2.0.0 has left the old rows in free pages.
+    if (result.isByCopy !== true && result.endedIndex === result.begunIndex) continue
+    const through = result.isByCopy === true ? result.begunIndex : result.endedIndex
+    const copies = RollingScrub.run(client, { again: false, through }, report)
     yield* withProgress(client, report, copies)
   }
 })
@@ -166,6 +168,17 @@ const requireRoom = Effect.fnUntraced(function* (
   const plan = cutoverIndex === 0 ? { again: true, through: 0 as LogIndex } : { again: true }
   yield* RollingScrub.fetchPlan(client, plan, report)
   yield* RoomCheck.requireEnough(yield* RoomCheck.measure(client), () => false)
+})
+
+/** Members that have copied need no more room. */
+const requireRoomToResume = Effect.fnUntraced(function* (client: Client) {
+  const left = (yield* untilKnown(client, client.encryptionSurvey))
+    .filter(({ status }) => status?.rewrite?.endedIndex === 0)
+    .map(({ nodeName }) => nodeName)
+  if (left.length === 0) return
+  const room = yield* RoomCheck.measure(client)
+  const members = room.members.filter(({ nodeName }) => left.includes(nodeName))
+  yield* RoomCheck.requireEnough({ ...room, members }, () => false)
 })
 
 function statusSince(client: Client, begunIndex: LogIndex) {

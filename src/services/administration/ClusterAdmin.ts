@@ -163,9 +163,9 @@ export class ClusterAdmin extends Context.Service<
       ChangeFailure | Administration.RemoveRefusal
     >
     /**
-     * Raises the cluster to the newest level (the version of its data formats), after which the previous
-     * release cannot open it. After `proposalTimeout`, `CapabilityCheckFailed` names the members that hold
-     * the level back.
+     * Waits until the cluster has raised itself as far as it does without an operator, so the
+     * previous release still opens it. After `proposalTimeout`, `CapabilityCheckFailed` names the members
+     * that hold the level back.
      */
     readonly raiseLevel: Effect.Effect<
       {

@@ -30,7 +30,5 @@ export const automaticLevel: Effect.Effect<number> = Effect.map(LevelLimit, (lim
 /** The level that the current request for a raise asks for. */
 export const LevelWanted: Context.Reference<number> = Context.Reference<number>(
   "sealog/LevelWanted",
-  {
-    defaultValue: () => Level.newest
-  }
+  { defaultValue: () => Level.automatic }
 )

@@ -140,7 +140,7 @@ describe("a cluster with a member that is down", () => {
       })
       const waiting = yield* Effect.forkChild(raiseLevel)
       yield* inTime(Effect.andThen(Effect.sleep("6 seconds"), start("n3")))
-      expect(yield* inTime(Fiber.join(waiting))).toMatchObject({ level: Level.newest })
+      expect(yield* inTime(Fiber.join(waiting))).toMatchObject({ level: Level.automatic })
     }).pipe(provided)
   )
 })

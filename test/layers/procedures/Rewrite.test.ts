@@ -1,4 +1,5 @@
 /** SPEC §18: a rewrite checks first, changes nothing if it cannot end, and returns only after the copies. */
+
 import { describe, expect, it } from "@effect/vitest"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
@@ -17,6 +18,7 @@ import * as Rewrite from "../../../src/layers/procedures/Rewrite.ts"
 import * as RollingScrub from "../../../src/layers/procedures/RollingScrub.ts"
 import { inTime } from "../../support/FrontedCluster.ts"
 import { kek } from "../../support/MemoryNode.ts"
+import { rewriteInSteps } from "../../support/NodeCalls.ts"
 import { besideOlder, upgradedCluster, withClient } from "./UpgradedCluster.ts"
 
 const ignore = () => Effect.void
@@ -75,6 +77,42 @@ describe("a rewrite in a cluster of level 12", () => {
       expect((yield* runProcedure(NodeProcedures.encryptEverything())).isClean).toBe(true)
       expect(levelsOf(cluster)).toEqual([12, 12, 12])
     }).pipe(Effect.provide(cluster.follower))
+  })
+
+  test("is not needed by encryptEverything once the first key of a finished store is retired", function* () {
+    const cluster = yield* upgradedCluster(true, Effect.void)
+    yield* Effect.gen(function* () {
+      const { keys } = (yield* EncryptionAdmin).status()
+      yield* rotate
+      const keyId = keys.find(({ purpose }) => purpose === "storage")!.id
+      yield* runProcedure(NodeProcedures.retireDek({ keyId }))
+      expect(levelsOf(cluster)).toEqual([12, 12, 12])
+      expect((yield* runProcedure(NodeProcedures.encryptEverything())).isClean).toBe(true)
+      expect(levelsOf(cluster)).toEqual([12, 12, 12])
+    }).pipe(Effect.provide(cluster.follower))
+  })
+
+  test("copies the files, and stays at that level, after a rewrite that 2.0.0 ended", function* () {
+    const cluster = yield* upgradedCluster(true)
+    const generations = () =>
+      ["n1", "n2", "n3"].map((name) => cluster.cluster.disk(name).generation)
+    yield* Effect.provide(Effect.all([rotate, rewriteInSteps, rewrite, rewrite]), cluster.leader)
+    expect([generations(), levelsOf(cluster)]).toEqual([
+      [1, 1, 1],
+      [12, 12, 12]
+    ])
+  })
+
+  test("checks the room again when it resumes", function* () {
+    const { cluster, followerName, leader } = yield* upgradedCluster(true)
+    yield* Effect.gen(function* () {
+      yield* Effect.all([rotate, withClient(Rewrite.order), Effect.sleep("1 second")])
+      cluster.disk(followerName).freeBytes = 300 << 20
+      expect(yield* Effect.flip(rewrite)).toMatchObject({
+        _tag: "ScrubSpaceLow",
+        nodeName: followerName
+      })
+    }).pipe(Effect.provide(leader))
   })
 
   test("repeats if the key is rotated during the copies", function* () {

@@ -18,8 +18,11 @@ export const withClient = <A, E>(use: (client: Client) => Effect.Effect<A, E>) =
     Stream.runCollect(OwnProcedure.on(node, (client) => Stream.fromEffect(use(client))))
   ).pipe(Effect.map(([result]) => result as A))
 
-/** The store has the key `a`, and level 12. It needs a KEK. */
-export const upgradedCluster = Effect.fnUntraced(function* (beginSealed: boolean) {
+/** The store has level 12, and by default the key `a`. It needs a KEK. */
+export const upgradedCluster = Effect.fnUntraced(function* (
+  beginSealed: boolean,
+  fill = Effect.asVoid(Kv.put("a", "1"))
+) {
   const cluster = new MemoryCluster(names)
   const start = Effect.forEach(
     names,
@@ -27,7 +30,7 @@ export const upgradedCluster = Effect.fnUntraced(function* (beginSealed: boolean
     { concurrency: "unbounded" }
   )
   yield* Effect.flatMap(start, ([first]) =>
-    Effect.provide(Effect.andThen(Kv.put("a", "1"), Effect.sleep("3 seconds")), first!)
+    Effect.provide(Effect.andThen(fill, Effect.sleep("3 seconds")), first!)
   ).pipe(Effect.scoped, Effect.provideService(LevelLimit, Level.automatic))
   const members = yield* start
   yield* Effect.provide(Effect.andThen(Kv.getText("a"), Effect.sleep("2 seconds")), members[0]!)
