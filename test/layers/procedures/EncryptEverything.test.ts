@@ -4,6 +4,7 @@ import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
 import { ClusterOperations, encryptEverything, KvStore, runProcedure } from "../../../src/client.ts"
 import * as Endpoint from "../../../src/domain/Endpoint.ts"
+import { DrainTimedOut } from "../../../src/domain/encryption/Errors.ts"
 import { MembershipChangeInProgress } from "../../../src/domain/members/Errors.ts"
 import * as RpcClientSocket from "../../../src/layers/client/RpcClientSocket.ts"
 import * as KekProviderNone from "../../../src/layers/encryption/KekProviderNone.ts"
@@ -52,6 +53,23 @@ describe("encryptEverything", () => {
           rewrite: { wasAlreadyBegun: true }
         })
       })
+  )
+
+  it.live("retries a drain that times out, and gives up after six attempts", () =>
+    Effect.gen(function* () {
+      const client = yield* RpcClientSocket.connect(Endpoint.parse((yield* servedNode).address)!)
+      const runAfter = (timeOutCount: number) => {
+        let attemptCount = 0
+        const enableRaftEnvelope: typeof client.enableRaftEnvelope = Effect.suspend(() =>
+          attemptCount++ < timeOutCount
+            ? Effect.fail(new DrainTimedOut({ timeoutMillis: 5 }))
+            : client.enableRaftEnvelope
+        )
+        return runProcedure(EncryptEverything.make({ ...client, enableRaftEnvelope }))
+      }
+      expect(yield* Effect.flip(runAfter(6))).toBeInstanceOf(DrainTimedOut)
+      expect(yield* runAfter(5)).toMatchObject({ isClean: true })
+    })
   )
 
   it.live("waits for the membership changes that replace the node keys", () =>
