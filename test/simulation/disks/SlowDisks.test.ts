@@ -3,6 +3,7 @@ import * as Effect from "effect/Effect"
 import { expect, it, vi } from "vitest"
 import { Raft } from "../../../src/domain/raft/Raft.ts"
 import { DataDirectoryFailure } from "../../../src/domain/state/Errors.ts"
+import { RaftEngine } from "../../../src/services/engine/RaftEngine.ts"
 import { NodeStatus, unreadyOf } from "../../../src/services/node/NodeStatus.ts"
 import { KvStore } from "../../../src/services/requests/KvStore.ts"
 import { Leases } from "../../../src/services/requests/Leases.ts"
@@ -29,8 +30,8 @@ const rounds = {
     task: "encryption",
     fault: { syncMillis: 250 }
   },
-  "a slow leader is compacted": {
-    victims: "leader",
+  "slow disks are compacted": {
+    victims: "all",
     task: "compaction",
     fault: { syncMillis: 600 }
   },
@@ -86,7 +87,6 @@ const reporting = (detailOf: (own: string | undefined) => string | undefined) =>
       }
     }))
   ])
-const isAlwaysReady = reporting(() => undefined)
 const isNeverReady = reporting(() => "no leader")
 const blamesLeader = reporting((own) => own && "no leader")
 const blamesDisk = reporting(() => "its disk is behind")
@@ -103,6 +103,10 @@ const givesUpNewFiles = swapped(() => [
   }))
 ])
 
+const keepsReaders = swapped(() => [
+  swap(RaftEngine, (engine) => ({ ...engine, leftBehind: Effect.never }))
+])
+
 const confirmsStaleReads = swapped(() => [
   swap(KvStore, (store) => ({ ...store, get: (key) => store.get(key) }))
 ])
@@ -111,7 +115,7 @@ it.for([
   ["election", "never doubts its leader", trustsLeader, "slow disks lose their leader"],
   ["deposed", "doubts its leader too soon", isImpatient, "the leader's disk is slow"],
   ["lock", "renews a lease on its disk", syncsRenewals, "the leader's disk hangs"],
-  ["stalled", "is always ready", isAlwaysReady, "a follower's disk hangs"],
+  ["stalled", "keeps its readers", keepsReaders, "the leader's disk hangs"],
   ["readiness", "does not name its disk", blamesLeader, "a follower's disk hangs"],
   ["readiness", "is never ready", isNeverReady, "all disks hang"],
   ["sentAway", "always blames its disk", blamesDisk, "all disks hang"],
