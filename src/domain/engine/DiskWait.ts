@@ -37,8 +37,6 @@ export interface LeftBehind {
 
 /** The mutable state of one engine. It counts the timer's ticks, so a blocked thread is not a slow disk. */
 export class DiskWait {
-  /** Set from the moment in which this member is left behind, until its next round. */
-  leftBehind: LeftBehind | undefined = undefined
   /** How long the latest write to the log took, to one tick. */
   writeMillis = 0
   private readonly tickMillis: number
@@ -52,6 +50,10 @@ export class DiskWait {
   private passedAtMillis: number | undefined = undefined
   /** The most telling message of a leader in this tick. */
   private news: Append | Heartbeat | undefined = undefined
+  /** Set from the moment in which a round is left behind, until the next round. */
+  private behind: LeftBehind | undefined = undefined
+  /** The writes of arriving snapshots. They run beside the rounds. */
+  private readonly stagings = new Set<LeftBehind & { millis: number }>()
 
   constructor(tickMillis: number) {
     this.tickMillis = tickMillis
@@ -63,6 +65,22 @@ export class DiskWait {
     return this.isAwaited.state ? "state" : undefined
   }
 
+  get leftBehind(): LeftBehind | undefined {
+    // A member that needs a snapshot is behind in any case.
+    for (const staging of this.stagings)
+      if (staging.millis > stalledMillis + 2 * this.writeMillis) return staging
+    return this.behind
+  }
+
+  /** The longest of the present waits, in a round or beside it. */
+  get longest(): { readonly disk: Disk; readonly millis: number } | undefined {
+    const { disk, millis } = this
+    let longest = disk === undefined ? undefined : { disk, millis }
+    for (const staging of this.stagings)
+      if (staging.millis > (longest?.millis ?? 0)) longest = staging
+    return longest
+  }
+
   /** How long this round has waited. Its first tick can fire at once, so that one does not count. */
   get millis(): number {
     return Math.max(0, this.ticks - 1) * this.tickMillis
@@ -71,12 +89,13 @@ export class DiskWait {
   roundBegan(): void {
     this.ticks = 0
     this.passedAtMillis = undefined
-    this.leftBehind = undefined
+    this.behind = undefined
   }
 
   stopped(): void {
     this.isAwaited.log = false
     this.isAwaited.state = false
+    this.stagings.clear()
     this.roundBegan()
   }
 
@@ -92,6 +111,13 @@ export class DiskWait {
     else this.stateMillis = Math.max(this.stateMillis, millis)
   }
 
+  /** Call this before a write of `leader`'s snapshot. Call the result when that write has ended. */
+  staging(leader: MemberId): () => void {
+    const staging = { disk: "state" as const, leader, millis: 0 }
+    this.stagings.add(staging)
+    return () => void this.stagings.delete(staging)
+  }
+
   /** Call this when a message arrives, before it enters the inbox. */
   heard(message: Message): void {
     if (message._tag !== "Append" && message._tag !== "Heartbeat") return
@@ -103,6 +129,7 @@ export class DiskWait {
   tick(standing: () => Standing): Message | undefined {
     const { disk, news } = this
     this.news = undefined
+    for (const staging of this.stagings) staging.millis += this.tickMillis
     if (disk === undefined) {
       this.stateMillis = Math.max(0, this.stateMillis - this.tickMillis)
       return undefined
@@ -114,7 +141,7 @@ export class DiskWait {
     if (news.commit >= unstoredIndex) this.passedAtMillis ??= this.millis
     const isElectedWithout = news.term > term
     if (this.millis >= stalledMillis + (isElectedWithout ? 0 : 2 * this.usualMillis))
-      this.leftBehind = { disk, leader: news.from }
+      this.behind = { disk, leader: news.from }
     if (isElectedWithout || this.millis > signMillisMax) return undefined
     return { _tag: "HeartbeatResponse", from: id, to: news.from, term, readPosition: 0 }
   }

@@ -17,6 +17,8 @@ export class ElectionPatience {
   private nextTermMillis = 0
   private termMillis = 0
   private writeMillis = 0
+  /** The time of the latest write. It fades, because an idle member learns nothing new about its disk. */
+  private recentMillis = 0
 
   constructor(tickMillis: number) {
     this.tickMillis = tickMillis
@@ -24,6 +26,12 @@ export class ElectionPatience {
 
   wrote(millis: number): void {
     this.writeMillis = millis
+    this.recentMillis = millis
+  }
+
+  /** Call this for each heartbeat. The leader may then begin a write that this member does not share. */
+  heardLeader(): void {
+    this.writeMillis = Math.max(this.writeMillis, this.recentMillis)
   }
 
   observe(term: Term, hasLeader: boolean): void {
@@ -43,6 +51,7 @@ export class ElectionPatience {
     const isPaused = this.writeMillis > 0 || this.termMillis > 0
     this.writeMillis = Math.max(0, this.writeMillis - this.tickMillis)
     this.termMillis = Math.max(0, this.termMillis - this.tickMillis)
+    this.recentMillis = Math.max(0, this.recentMillis - this.tickMillis / 10)
     return !isPaused
   }
 }

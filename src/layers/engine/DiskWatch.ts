@@ -55,8 +55,9 @@ export const make = Effect.fnUntraced(function* (
       }),
     tick: (nowMillis) => {
       const sign = wait.tick(standing)
-      const { disk, leftBehind, millis } = wait
-      if (disk === undefined) return
+      const { leftBehind, longest } = wait
+      if (longest === undefined) return
+      const { disk, millis } = longest
       if (sign !== undefined && !received.isRolledBack) transport.send([sign])
       const isStalled = millis >= stalledMillis && !(isInDatabase && disk === "log")
       if (isStalled && reports.toReport(nowMillis) !== undefined)

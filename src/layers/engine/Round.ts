@@ -78,7 +78,7 @@ const after = <A>(wait: Effect.Effect<A, EngineFailure>, step: (result: A) => Re
  * pass messages on, and wait for nothing.
  */
 export const makeRound = Effect.fnUntraced(function* (machinery: Machinery) {
-  const { driver, inHand, inbox, moments, raft, replay } = machinery
+  const { disks, driver, inHand, inbox, moments, raft, replay } = machinery
   const applier = yield* Applier
   const opening = yield* Boot
   const compaction = yield* LogCompaction
@@ -138,7 +138,11 @@ export const makeRound = Effect.fnUntraced(function* (machinery: Machinery) {
     // `LocalEpochExhausted` cannot happen here: a node that has used up its local epochs has already stepped
     // down.
     return Effect.flatMap(
-      Effect.catchTag(opening.epochFor(keyId), "LocalEpochExhausted", Effect.die),
+      Effect.catchTag(
+        disks.during("log", opening.epochFor(keyId)),
+        "LocalEpochExhausted",
+        Effect.die
+      ),
       (epoch) => attempt(() => driver.writer.register(keyId, epoch))
     )
   }

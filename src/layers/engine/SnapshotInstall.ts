@@ -71,6 +71,8 @@ export interface Receiver {
   readonly defersKeyFailure?: boolean
   /** Accepts damaged rows, because there is no other copy to fetch. */
   readonly isLastCopy?: boolean
+  /** Wraps each wait for the disk. */
+  readonly onDisk?: <A, E, R>(work: Effect.Effect<A, E, R>) => Effect.Effect<A, E, R>
 }
 
 /**
@@ -78,11 +80,17 @@ export interface Receiver {
  * disk can write. Closing the scope deletes the snapshot unless it has been installed.
  */
 export const receive = <E>(
-  { defersKeyFailure = false, isLastCopy = false, keystore, ...identity }: Receiver,
+  {
+    defersKeyFailure = false,
+    isLastCopy = false,
+    keystore,
+    onDisk = (work) => work,
+    ...identity
+  }: Receiver,
   bytes: Stream.Stream<Uint8Array, E>
 ): Effect.Effect<Received, E | ReceiveFailure, StateStore | Scope.Scope> =>
   Effect.gen(function* () {
-    const staging = yield* Effect.flatMap(StateStore, (store) => store.stage)
+    const staging = yield* Effect.flatMap(StateStore, (store) => onDisk(store.stage))
     if (keystore !== undefined) staging.unlock(keystore.get)
     const decoder = new SnapshotDecoder()
     const sealing = new NameSealing(identity.groupId)
@@ -99,14 +107,14 @@ export const receive = <E>(
         }
         if (verify !== undefined) keyFailure ??= yield* verify(rows, decoder.of!.ceiling)
         if (keyFailure !== undefined && !defersKeyFailure) return yield* keyFailure
-        yield* staging.write(rows)
+        yield* onDisk(staging.write(rows))
       })
     )
     const { isComplete, of } = decoder
     if (!isComplete || of === undefined)
       return yield* new SnapshotCorrupted({ reason: "truncated" })
     staging.begunAt(of.ceiling)
-    const reader = yield* staging.complete
+    const reader = yield* onDisk(staging.complete)
     const state = yield* Effect.fromResult(SnapshotCheck.check(reader, { ...identity, of }))
     return { of, state, staging, keyFailure }
   })

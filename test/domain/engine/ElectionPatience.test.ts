@@ -17,6 +17,17 @@ it("pauses for as long as the latest write took", () => {
   expect(pauseOf(patience)).toBe(0)
 })
 
+it("pauses again after each heartbeat, but for less as that write recedes", () => {
+  const patience = new ElectionPatience(100)
+  const afterHeartbeat = (idleMillis: number) => {
+    for (let millis = 0; millis < idleMillis; millis += 100) patience.tick()
+    patience.heardLeader()
+    return pauseOf(patience)
+  }
+  patience.wrote(2_000)
+  expect([5_000, 3_400, 9_000].map(afterHeartbeat)).toEqual([1_500, 1_000, 0])
+})
+
 it("pauses longer in each further term without a leader, up to a limit, and forgets that with a leader", () => {
   const patience = new ElectionPatience(100)
   const pauseIn = (term: number, hasLeader = false) => {

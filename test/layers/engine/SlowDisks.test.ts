@@ -23,9 +23,9 @@ const hangs = Number.POSITIVE_INFINITY
 
 /** The milliseconds that a commit takes. A change also applies to the commit that waits. */
 class SlowDisk extends MemoryDisk {
-  millis = { log: 0, state: 0 }
+  millis = { log: 0, state: 0, stage: 0 }
 
-  wait(part: "log" | "state", waitedMillis = 0): Effect.Effect<void> {
+  wait(part: "log" | "state" | "stage", waitedMillis = 0): Effect.Effect<void> {
     return Effect.suspend(() =>
       waitedMillis >= this.millis[part]
         ? Effect.void
@@ -42,7 +42,8 @@ const stores: typeof NodeMemory.stores = (options) => {
   }))
   const state = Effect.map(StateStore, (store) => ({
     ...store,
-    room: Effect.andThen(disk.wait("state"), store.room)
+    room: Effect.andThen(disk.wait("state"), store.room),
+    stage: Effect.andThen(disk.wait("stage"), store.stage)
   }))
   return Layer.provideMerge(
     Layer.merge(Layer.effect(RaftLogStore, log), Layer.effect(StateStore, state)),
@@ -55,17 +56,17 @@ const put = KvStore.use((store) => store.put(key, key))
 const get = (stale = false) => KvStore.use((store) => store.get(key, { stale }))
 const withOthers = Effect.provideService(ClientChoice.Current, { hasOthers: true })
 
-const setUp = Effect.fnUntraced(function* (seed = 1) {
+const setUp = Effect.fnUntraced(function* (seed = 1, settings = {}) {
   const lines = new LogLines()
   const makeDisk = () => new SlowDisk()
-  const parts = yield* elected({ loggers: [lines.logger], makeDisk, seed, stores })
+  const parts = yield* elected({ loggers: [lines.logger], makeDisk, seed, settings, stores })
   const { at, cluster, leader } = parts
   const slow = (names: ReadonlyArray<string>, millis: number, part = "log") => {
     for (const name of names) (cluster.disk(name) as SlowDisk).millis[part] = millis
   }
   yield* Effect.addFinalizer(() =>
     Effect.suspend(() => {
-      for (const part of ["log", "state"]) slow(founders, 0, part)
+      for (const part of ["log", "state", "stage"]) slow(founders, 0, part)
       return TestClock.adjust(100)
     })
   )
@@ -209,6 +210,26 @@ describe.each([
     })
   )
 })
+
+it.effect("a member whose disk hangs under an arriving snapshot sends its clients away", () =>
+  Effect.gen(function* () {
+    const parts = yield* setUp(1, { compactionEntries: 10, compactionTailEntries: 3 })
+    const { at, cluster, followers, leader, lines, serve, slow, statusOf, stop } = parts
+    const [name] = followers
+    yield* inTime(stop(name))
+    yield* inTime(Effect.replicateEffect(at(leader, put), 30))
+    yield* until(() => cluster.engine(leader).status().firstIndex > 20)
+    slow([name], hangs, "stage")
+    yield* inTime(Effect.andThen(cluster.start(name), serve(name)))
+    const refusal = yield* inTime(Effect.flip(at(name, withOthers(get()))), 4_500)
+    expect(refusal.message).toContain("the disk that holds this node's state")
+    expect(statusOf(name).isDiskStuck).toBe(true)
+    expect(lines.of("DiskWaitLong")).toMatchObject([{ disk: "state" }])
+    slow([name], 0, "stage")
+    yield* until(() => !statusOf(name).isDiskStuck)
+    expect(yield* inTime(at(name, withOthers(get())))).toMatchObject({ revision: 31 })
+  })
+)
 
 it.effect(
   "a replaced leader gives a client's writes back early, and their retries apply once",
