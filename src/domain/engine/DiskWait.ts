@@ -25,6 +25,8 @@ export interface Standing {
   readonly id: MemberId
   /** The term in memory, which may not be durable yet. */
   readonly term: Term
+  /** The highest index that this member knows to be committed. */
+  readonly commit: LogIndex
   /** The first entry that is not on this member's disk. */
   readonly unstoredIndex: LogIndex
 }
@@ -136,9 +138,9 @@ export class DiskWait {
     }
     this.ticks += 1
     if (news === undefined || this.millis === 0) return undefined
-    const { id, term, unstoredIndex } = standing()
+    const { commit, id, term, unstoredIndex } = standing()
     if (news.term < term) return undefined
-    if (news.commit >= unstoredIndex) this.passedAtMillis ??= this.millis
+    if (Math.max(commit, news.commit) >= unstoredIndex) this.passedAtMillis ??= this.millis
     const isElectedWithout = news.term > term
     if (this.millis >= stalledMillis + (isElectedWithout ? 0 : 2 * this.usualMillis))
       this.behind = { disk, leader: news.from }

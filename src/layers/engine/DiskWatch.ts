@@ -39,8 +39,8 @@ export const make = Effect.fnUntraced(function* (
   const waiters = new Set<(disk: Effect.Effect<Disk>) => void>()
   let firstUnwritten: LogIndex | undefined
   const standing = () => {
-    const { id, lastIndex, term } = raft.status()
-    return { id, term, unstoredIndex: firstUnwritten ?? Position.after(lastIndex) }
+    const { commit, id, lastIndex, term } = raft.status()
+    return { commit, id, term, unstoredIndex: firstUnwritten ?? Position.after(lastIndex) }
   }
   return {
     during: (disk, work, entries) =>

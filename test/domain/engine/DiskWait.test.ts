@@ -1,7 +1,7 @@
 import { expect, it } from "vitest"
 import { DiskWait } from "../../../src/domain/engine/DiskWait.ts"
 
-const standing = () => ({ id: 1, term: 5, unstoredIndex: 10 })
+const standing = () => ({ id: 1, term: 5, commit: 0, unstoredIndex: 10 })
 const from = (leader: number, term: number, commit: number) => ({
   _tag: "Append",
   from: leader,
@@ -67,4 +67,14 @@ it("a waiting member gives a sign in each tick for 10 s, which confirms no read"
   const sign = { _tag: "HeartbeatResponse", from: 1, to: 2, term: 5, readPosition: 0 }
   const { signs } = waitOf(new DiskWait(100), 60_000, () => [heartbeat, heartbeat])
   expect(signs).toEqual(Array(100).fill(sign))
+})
+
+it("a member that writes a committed entry needs no further evidence than a heartbeat", () => {
+  const wait = new DiskWait(100)
+  wait.began("log")
+  for (let millis = 0; millis <= 2_200; millis += 100) {
+    wait.heard({ ...from(2, 5, 3), _tag: "Heartbeat" })
+    wait.tick(() => ({ ...standing(), commit: 10 }))
+  }
+  expect(wait.leftBehind).toEqual({ disk: "log", leader: 2 })
 })
