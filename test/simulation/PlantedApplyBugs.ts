@@ -23,7 +23,6 @@ import * as ProposalEnvelope from "../../src/domain/log/ProposalEnvelope.ts"
 import type { Entry } from "../../src/domain/raft/Entry.ts"
 import type { StateReader } from "../../src/domain/state/StateTransaction.ts"
 import { Boot } from "../../src/services/admission/Boot.ts"
-import { Audit } from "../../src/services/cleanup/Audit.ts"
 import { EncryptionAdmin } from "../../src/services/encryption/EncryptionAdmin.ts"
 import { Keystore } from "../../src/services/encryption/Keystore.ts"
 import { Applier as ApplierService } from "../../src/services/engine/Applier.ts"
@@ -209,25 +208,6 @@ const openedAtApply = patchPayloadOf(
     }
 )
 
-/** After a rewrite, the audit does not look for rows under an old key. */
-const auditTrustsRewrite = swapped(() => {
-  let hasEnded = () => false
-  return [
-    seen(ApplierService, (applier) => {
-      hasEnded = () =>
-        applier.resealing?.keyId === applier.sidecar.active.storage &&
-        applier.resealing.endedIndex !== 0
-    }),
-    swap(Audit, (audit) => ({
-      ...audit,
-      read: Effect.map(audit.read, (found) => {
-        const none = { ...found.values, sealed: [] }
-        return hasEnded() ? { ...found, values: none, results: none } : found
-      })
-    }))
-  ]
-})
-
 const applyBugs = {
   /** The reader compares with `>=` instead of `>`, so it treats the marker as sealed. */
   readsMarkerAsSealed: {
@@ -310,28 +290,6 @@ const applyBugs = {
       }))
     })),
     seed: 20
-  },
-  /** A rewrite counts as finished as soon as it starts, so a key is retired while values still use it. */
-  rewriteEndsAtOnce: {
-    ...together(
-      auditTrustsRewrite,
-      patched<Method>(
-        Applier,
-        "dispatch",
-        (original) =>
-          function (this: unknown, entry: Entry, state: ReplicatedState, ...rest: Array<unknown>) {
-            const dispatch = original as (...args: ReadonlyArray<unknown>) => unknown
-            const outcome = dispatch.call(this, entry, state, ...rest)
-            const { resealing } = state
-            if (resealing?.endedIndex === 0) {
-              state.resealing = { ...resealing, endedIndex: entry.index, clearUntil: entry.index }
-            }
-            return outcome
-          } as Method
-      )
-    ),
-    program: PlantedPrograms.calm,
-    seed: 8
   },
   /** A lagging member reports that it has applied the current KEK slots. */
   kekPlacedTooEarly: {

@@ -108,7 +108,6 @@ export const breaks: Readonly<Record<string, Broken>> = {
   keepAliveForgotten: ["lease", "lock"],
   waiterAssumesItsKey: ["lock"],
   missingKeyIgnored: ["lock"],
-  rewriteEndsAtOnce: ["I13"],
   kekPlacedTooEarly: ["halt", "liveness"],
   nameFollowsRow: ["names"],
   stagesInPlaintext: ["names"],

@@ -51,7 +51,7 @@ export const all: Readonly<Record<string, Planted.Bug>> = {
     ),
     seed: 19
   },
-  /** The progress of a rewrite, which names the next key, is stored in plaintext. */
+  /** The private records, such as that of a rewrite, are stored in plaintext. */
   progressInPlaintext: {
     ...patched<Method>(
       NameKeys,

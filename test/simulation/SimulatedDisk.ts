@@ -110,9 +110,7 @@ export class SimulatedDisk extends MemoryDisk {
   readonly heldPlaintext = new WeakSet<MemoryState>()
   /** The states whose stored rows a fault has damaged. The checks of files leave them out. */
   readonly damagedStates = new WeakSet<MemoryState>()
-  /**
-   * The last damaged state that its node has marked. A rewrite skips its damaged rows, so I6 leaves it out.
-   */
+  /** The last damaged state that its node has marked. I6 leaves it out. */
   markedState: MemoryState | undefined = undefined
   isRolledBack = false
   /** Called after each write that has reached the log. */

@@ -1,5 +1,5 @@
 /** Bugs in the expiry of keys, planted as in `PlantedFaults`. Proof: `PlantedExpiryBugs.test.ts`. */
-import type { Edit, PlantedFault } from "../operators/PlantedFaults.ts"
+import { type Edit, type PlantedFault, withoutProof } from "../operators/PlantedFaults.ts"
 
 const edit = (file: string, from: string, to: string): Edit => ({ file: `${file}.ts`, from, to })
 const store = "domain/apply/SealedValueStore"
@@ -16,8 +16,15 @@ export const all: Readonly<Record<string, PlantedFault>> = {
     violation: /^index:/
   },
   rewriteDropsDeadline: {
-    edits: [edit(store, "seal({ ...header,", "seal({ ...header, expiresAt: undefined,")],
-    violation: /^index:/
+    edits: [
+      edit(
+        "domain/snapshot/RowCopy",
+        "seal({ createRevision, expiresAt,",
+        "seal({ createRevision,"
+      ),
+      withoutProof
+    ],
+    violation: /^(I6|index):/
   },
   applyReadsClock: {
     edits: [

@@ -5,7 +5,8 @@
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import { describe, expect, it } from "vitest"
-import type { MemberId } from "../../../src/domain/Ids.ts"
+import type { MemberId, Revision } from "../../../src/domain/Ids.ts"
+import * as Value from "../../../src/domain/kv/Value.ts"
 import * as Membership from "../../../src/domain/raft/Membership.ts"
 import { Changes, keyText } from "../../../src/domain/state/Changes.ts"
 import { CapabilityGate } from "../../../src/services/encryption/CapabilityGate.ts"
@@ -169,10 +170,14 @@ describe("the simulator's checks of the state machine", () => {
   it("report two nodes with different states at the same applied index (I6)", () => {
     const findings = none()
     const states = new EqualStates(findings)
+    const header = { isSealed: false, revision: 1 as Revision, createRevision: 1 as Revision }
     const put = (disk: SimulatedDisk, text: string, index: number) => {
       const changes = new Changes()
       const key = Buffer.from("key")
-      changes.set("kv", keyText(key), { key, value: Buffer.from(text) })
+      changes.set("kv", keyText(key), {
+        key,
+        value: Value.encode({ ...header, bytes: Buffer.from(text) })
+      })
       states.commits(disk, changes)
       disk.commit(changes)
       states.compare(disk.name, index)

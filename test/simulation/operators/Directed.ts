@@ -97,7 +97,40 @@ const scrubBeforeRewrite: Situation = {
   })
 }
 
-const situations = { replaceBehindCut, upgradeStopsHalfway, lateRenewal, scrubBeforeRewrite }
+/**
+ * The storage key changes between a rewrite's entry and its copies. An operator tries to retire the first key
+ * and the rewrite's key before any member has copied, and again after each member's copy.
+ */
+const rotationBeforeCopies: Situation = {
+  founding: sealed,
+  play: Effect.fnUntraced(function* (stage) {
+    const { history, world } = stage
+    const client = yield* connect(stage, world.cluster.leader()!)
+    const rotate = untilKnown(client, client.rotateDek({ purpose: "storage" }))
+    const { keyId, replacedKeyId } = yield* rotate
+    yield* untilKnown(client, client.rewrite)
+    yield* rotate
+    const retireBoth = Effect.forEach([keyId, replacedKeyId], (id) =>
+      Effect.ignore(client.retireDek(id))
+    )
+    // The names of the keys must move to the active key first.
+    yield* Effect.sleep(2_000)
+    yield* retireBoth
+    for (const name of namesOf(history.now)) {
+      const memberId = world.cluster.memberId(name)
+      yield* untilKnown(client, client.call("ScrubMember", { memberId, again: true }))
+      yield* retireBoth
+    }
+  })
+}
+
+const situations = {
+  replaceBehindCut,
+  upgradeStopsHalfway,
+  lateRenewal,
+  scrubBeforeRewrite,
+  rotationBeforeCopies
+}
 
 const firstSeed = 2_000_000
 

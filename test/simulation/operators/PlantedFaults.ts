@@ -116,6 +116,58 @@ export const all: Readonly<Record<string, PlantedFault>> = {
   }
 }
 
+const inRowCopy = (from: string, to: string): Edit => ({
+  file: "domain/snapshot/RowCopy.ts",
+  from,
+  to
+})
+const inRetirement = (from: string, to: string): Edit => ({
+  file: "layers/front/KeyRetirementFront.ts",
+  from,
+  to
+})
+
+/** A copy no longer opens what it has sealed. Otherwise it would stop at its own mistake. */
+export const withoutProof: Edit = inRowCopy("if (copied !== undefined &&", "if (true ||")
+
+const seed = Directed.seedOf("rotationBeforeCopies")
+
+export const ofCopies: Readonly<Record<string, PlantedFault>> = {
+  copySkipsSealing: {
+    edits: [inRowCopy("if (!isDue(table, row))", "if (true)")],
+    violation: /^copy:/,
+    seed
+  },
+  copyUsesActiveKey: {
+    edits: [inRowCopy("resealing?.keyId ?? ", "")],
+    violation: /^I6:/,
+    seed
+  },
+  copySealsWrongValue: {
+    edits: [
+      inRowCopy("storeKey }, plaintext,", "storeKey }, Buffer.from(plaintext).reverse(),"),
+      withoutProof
+    ],
+    violation: /^I6:/,
+    seed
+  },
+  oldKeyRetiredAtEntry: {
+    edits: [
+      inRetirement(
+        "const places = counted",
+        "const places = keyId !== admin.status().rewrite?.keyId ? [] : counted"
+      )
+    ],
+    violation: /^I13: .*does not open/,
+    seed
+  },
+  rewriteKeyRetiredBeforeCopies: {
+    edits: [inRetirement("rewrite?.isByCopy !== true ||", "true ||")],
+    violation: /^I13: .*the rewrite's key is retired/,
+    seed
+  }
+}
+
 export const ofPurge: Readonly<Record<string, PlantedFault>> = {
   purgeKeepsSmallResults: {
     edits: [
@@ -149,11 +201,6 @@ export const ofPurge: Readonly<Record<string, PlantedFault>> = {
     ],
     violation: /^erasure: .*in its watch history/,
     seed: 1_000_000
-  },
-  purgeKeepsCursor: {
-    edits: [{ file: "domain/apply/PurgeSteps.ts", from: "from: new Uint8Array(0)", to: "" }],
-    violation: /^erasure: .* holds .*name/,
-    seed: 1_000_005
   },
   purgeKeepsLogTail: {
     edits: [{ file: "domain/apply/PurgeSteps.ts", from: "endedIndex: index", to: "endedIndex: 1" }],

@@ -17,6 +17,7 @@ export interface Options extends Selection {
 const worker = pathToFileURL(join(import.meta.dirname, "StoryWorker.ts"))
 const bugs = {
   ...PlantedFaults.all,
+  ...PlantedFaults.ofCopies,
   ...PlantedFaults.ofPurge,
   ...PlantedDamageBugs.all,
   ...PlantedExpiryBugs.all
