@@ -1,5 +1,5 @@
 /**
- * A start that encrypts its store is killed at each step, and at each stage of the copy that seals its values.
+ * A start that encrypts its store is killed at each step, and at each stage of the copy that seals it.
  * The next start finishes with every value.
  */
 import { cpSync, mkdtempSync, rmSync, writeFileSync } from "node:fs"

@@ -18,7 +18,11 @@ it.live("the last release refuses an unfinished restore, which can then be run a
   Effect.gen(function* () {
     if (program === undefined)
       return context.skip(`no history here, reason: ${commit} is not in it`)
-    const { kekFile, lineOf } = yield* Effect.provideService(RestoreSources.make, LevelLimit, Level.automatic)
+    const { kekFile, lineOf } = yield* Effect.provideService(
+      RestoreSources.make,
+      LevelLimit,
+      Level.automatic
+    )
     const restore = (directory: string) => succeed(...lineOf("snapshot restore", directory))
     const target = yield* temporaryDirectory
     const remains = yield* FileSteps.remainsOf(target, restore(target))

@@ -19,10 +19,10 @@ import type { ClusterId, GroupId, LogIndex, Revision, Term } from "../Ids.ts"
 import * as Members from "../members/Members.ts"
 import * as MembersRecord from "../members/MembersRecord.ts"
 import * as PurgeRecord from "../state/PurgeRecord.ts"
+import * as RewriteRecord from "../state/RewriteRecord.ts"
 import type { StateReader, StateTransaction, Table } from "../state/StateTransaction.ts"
 import * as HistoryRecord from "../watch/HistoryRecord.ts"
 import * as AppliedRecord from "./AppliedRecord.ts"
-import * as RewriteRecord from "./RewriteRecord.ts"
 import * as SealsRecord from "./SealsRecord.ts"
 
 export const singleton: Buffer = Buffer.from([0])

@@ -6,8 +6,9 @@
  * of the tables in `namedTables` are stored under random ids. Both kinds of file can add a `RowChecksum`.
  * Proof: `StateFile.test.ts`.
  */
-import * as RewriteRecord from "../apply/RewriteRecord.ts"
+
 import * as MembersRecord from "../members/MembersRecord.ts"
+import * as RewriteRecord from "../state/RewriteRecord.ts"
 import { type KeyRange, type Row, type Table, tables } from "../state/StateTransaction.ts"
 
 /** The tables on disk. The table `names` holds the name tree, and `meta` describes the file itself. */

@@ -2,18 +2,18 @@
  * Decides what a copy of the state stores for each row. Every scrub, snapshot, backup, repair and salvage
  * uses this one function (SPEC §18).
  *
- * A copy verifies each row. After a rewrite, it also seals each row that is plaintext or under an earlier key.
+ * A copy verifies each row. After a rewrite, it also seals each row that is plaintext or under an older key.
  * It uses the rewrite's key and not the active one, so all members get the same bytes, whenever they copy.
  * Proof: `RowCopy.test.ts`, `test/layers/engine/DamagedCopies.test.ts`.
  */
 import * as Result from "effect/Result"
-import { isLeftToCopies, type Resealing } from "../apply/RewriteRecord.ts"
 import { type Reading, seal } from "../apply/SealedValueStore.ts"
 import { keyIdOf } from "../encryption/Envelope.ts"
 import * as RowCheck from "../integrity/RowCheck.ts"
 import * as Value from "../kv/Value.ts"
 import * as SessionRecord from "../session/SessionRecord.ts"
 import * as StoredResults from "../session/StoredResults.ts"
+import { isLeftToCopies, type Resealing } from "../state/RewriteRecord.ts"
 import type { Row, Table } from "../state/StateTransaction.ts"
 import * as HistoryRecord from "../watch/HistoryRecord.ts"
 import { StateDamaged } from "./Errors.ts"

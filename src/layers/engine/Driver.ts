@@ -8,7 +8,6 @@
  */
 import * as Effect from "effect/Effect"
 import type * as Result from "effect/Result"
-import { isLeftToCopies, type Resealing } from "../../domain/apply/RewriteRecord.ts"
 import * as Command from "../../domain/encryption/Command.ts"
 import { CutoverInFlight } from "../../domain/encryption/Errors.ts"
 import * as SidecarState from "../../domain/encryption/SidecarState.ts"
@@ -38,6 +37,7 @@ import * as MembershipChange from "../../domain/raft/MembershipChange.ts"
 import * as Position from "../../domain/raft/Position.ts"
 import type { Draft, Rejected } from "../../domain/raft/Proposing.ts"
 import type { Ready } from "../../domain/raft/Ready.ts"
+import { isLeftToCopies, type Resealing } from "../../domain/state/RewriteRecord.ts"
 import type { QuiescenceBarrier } from "../../services/cutover/QuiescenceBarrier.ts"
 import type { Applier } from "../../services/engine/Applier.ts"
 import type {

@@ -146,7 +146,7 @@ export const run = Effect.fnUntraced(function* (
     } else if (earlier.isByCopy === true) yield* requireRoomToResume(client)
     result = earlier === undefined ? yield* order(client) : earlierResultOf(earlier)
     yield* requireUndamaged(client)
-    // A store that began encrypted has nothing to copy. A rewrite of 2.0.0 has left the old rows in free pages.
+    // A store that began encrypted has nothing to copy. A rewrite of 2.0.0 left old rows in free pages.
     if (result.isByCopy !== true && result.endedIndex === result.begunIndex) continue
     const through = result.isByCopy === true ? result.begunIndex : result.endedIndex
     const copies = RollingScrub.run(client, { again: false, through }, report)

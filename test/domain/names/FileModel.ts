@@ -7,7 +7,6 @@
  */
 
 import * as Result from "effect/Result"
-import * as RewriteRecord from "../../../src/domain/apply/RewriteRecord.ts"
 import type { KeyId, LeaseId, LogIndex, Revision } from "../../../src/domain/Ids.ts"
 import * as Value from "../../../src/domain/kv/Value.ts"
 import * as Limits from "../../../src/domain/Limits.ts"
@@ -16,6 +15,7 @@ import * as Level from "../../../src/domain/level/Level.ts"
 import { headerOf } from "../../../src/domain/names/NameKeys.ts"
 import * as SessionRecord from "../../../src/domain/session/SessionRecord.ts"
 import { keyText } from "../../../src/domain/state/Changes.ts"
+import * as RewriteRecord from "../../../src/domain/state/RewriteRecord.ts"
 import type { StateReader } from "../../../src/domain/state/StateTransaction.ts"
 import { SortedTable } from "../../../src/layers/storage/MemoryTables.ts"
 import * as Awkward from "../../support/AwkwardData.ts"

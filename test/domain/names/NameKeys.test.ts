@@ -3,12 +3,12 @@ import { createCipheriv, createHmac, hkdfSync } from "node:crypto"
 import { inspect } from "node:util"
 import * as Result from "effect/Result"
 import { describe, expect, it } from "vitest"
-import * as RewriteRecord from "../../../src/domain/apply/RewriteRecord.ts"
 import { RecordCorrupted } from "../../../src/domain/bytes/Errors.ts"
 import { DataKey } from "../../../src/domain/encryption/DataKey.ts"
 import type { ClusterId, GroupId, KeyId, LogIndex } from "../../../src/domain/Ids.ts"
 import * as NameKeys from "../../../src/domain/names/NameKeys.ts"
 import * as NamesRecord from "../../../src/domain/names/NamesRecord.ts"
+import * as RewriteRecord from "../../../src/domain/state/RewriteRecord.ts"
 import { clusterId, dataKeyOf, grantRow } from "../../support/SealingRows.ts"
 
 const hex = (text: string) => Buffer.from(text, "hex")

@@ -1,8 +1,9 @@
 /** The log commands and state records of the rewrite (SPEC §7, §8, §18). */
-import * as RewriteRecord from "../../../src/domain/apply/RewriteRecord.ts"
+
 import * as SealsRecord from "../../../src/domain/apply/SealsRecord.ts"
 import * as RewriteCommand from "../../../src/domain/encryption/RewriteCommand.ts"
 import type { KeyId, LogIndex } from "../../../src/domain/Ids.ts"
+import * as RewriteRecord from "../../../src/domain/state/RewriteRecord.ts"
 import type { Decoder } from "../Decoder.ts"
 import { bodyOf, codec, groupId, sealedAs } from "./Codec.ts"
 
@@ -35,7 +36,7 @@ export const decoders: ReadonlyArray<Decoder> = [
   }),
   codec({
     name: "resealing",
-    modules: ["domain/apply/RewriteRecord.ts"],
+    modules: ["domain/state/RewriteRecord.ts"],
     seeds: [bodyOf(RewriteRecord.encode(groupId, resealing))],
     seal: sealedAs("sidecar/resealing"),
     refusals: corrupted,

@@ -44,7 +44,6 @@ describe("the package exports a named type for", () => {
       readonly enableStorageEnvelope: Public.StorageEnvelopeEnabled
       readonly rotateDek: Public.DekRotated
       readonly activeDek: Public.KeyId
-      readonly rewrite: Public.RewriteBegun
       readonly addSlot: Public.SlotAdded
       readonly removeSlots: Public.SlotsRemoved
       readonly status: Public.EncryptionStatus

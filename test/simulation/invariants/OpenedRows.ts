@@ -6,7 +6,6 @@
  * `RowCopy`. Proof: `test/simulation/operators/SealingCopies.test.ts`.
  */
 import * as Result from "effect/Result"
-import * as RewriteRecord from "../../../src/domain/apply/RewriteRecord.ts"
 import type { DataKey } from "../../../src/domain/encryption/DataKey.ts"
 import { type KeyLookup, keyIdOf } from "../../../src/domain/encryption/Envelope.ts"
 import * as SidecarRecord from "../../../src/domain/encryption/SidecarRecord.ts"
@@ -16,6 +15,7 @@ import * as Value from "../../../src/domain/kv/Value.ts"
 import * as ResultEnvelope from "../../../src/domain/session/ResultEnvelope.ts"
 import * as SessionRecord from "../../../src/domain/session/SessionRecord.ts"
 import { keyText } from "../../../src/domain/state/Changes.ts"
+import * as RewriteRecord from "../../../src/domain/state/RewriteRecord.ts"
 import type { Row, Table } from "../../../src/domain/state/StateTransaction.ts"
 import * as HistoryRecord from "../../../src/domain/watch/HistoryRecord.ts"
 import * as Keks from "../Keks.ts"

@@ -13,7 +13,7 @@ import { ByteWriter } from "../bytes/ByteWriter.ts"
 import type { RecordCorrupted } from "../bytes/Errors.ts"
 import * as Record from "../bytes/Record.ts"
 import type { GroupId, KeyId, LogIndex } from "../Ids.ts"
-import { keyBytesMax } from "../state/StateTransaction.ts"
+import { keyBytesMax } from "./StateTransaction.ts"
 
 /** The tables that the rewrite visits, in order. */
 const tables = ["kv", "sessions", "history"] as const
@@ -52,7 +52,7 @@ export interface Resealing {
 export const isLeftToCopies = (resealing: Resealing | undefined): resealing is Resealing =>
   resealing !== undefined && resealing.begunIndex === resealing.endedIndex
 
-/** Whether a state file that was created at the index `writtenAnew` still has rows that its copy must seal. */
+/** Whether a state file that was created at the index `writtenAnew` has rows that its copy must seal. */
 export const awaitsCopy = (
   resealing: Resealing | undefined,
   writtenAnew: () => LogIndex | undefined
