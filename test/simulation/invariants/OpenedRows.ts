@@ -1,9 +1,9 @@
 /**
  * Decrypts the rows of one state with that state's own data keys, and says what must be equal on all members.
  *
- * Members seal the rows from before a rewrite at different times, each in its own copy. Such a row is compared
- * by its header and its plaintext, and every other row by its bytes. The rule is stated here again, without
- * `RowCopy`. Proof: `test/simulation/operators/SealingCopies.test.ts`.
+ * Members seal the rows from before a rewrite at different times, each in its own copy. Such a row is
+ * compared by its header and plaintext, and every other row by its bytes. The rule is stated here again,
+ * without `RowCopy`. Proof: `test/simulation/operators/SealingCopies.test.ts`.
  */
 import * as Result from "effect/Result"
 import type { DataKey } from "../../../src/domain/encryption/DataKey.ts"

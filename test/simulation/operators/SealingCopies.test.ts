@@ -1,4 +1,4 @@
-/** Every copy after a rewrite seals the right values under the right key, and no key goes early (SPEC §18). */
+/** The simulator notices a copy that seals wrongly, and a key that is retired too early (SPEC §18). */
 import { plantedSuite } from "../story/PlantedSuite.ts"
 import { ofCopies } from "./PlantedFaults.ts"
 
