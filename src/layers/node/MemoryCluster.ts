@@ -89,6 +89,8 @@ export class MemoryCluster {
       [...this.cutOff].some((name) => members.includes(this.ids.get(name)!))
     this.network.fate = ({ from, to }) => (isCut(from, to) ? [] : [0])
     this.members.isCut = isCut
+    this.network.exchange = ({ from, to }, answer) =>
+      from !== to && (this.cutOff.has(from) || this.cutOff.has(to)) ? Effect.never : answer
   }
 
   /** Returns the node's disk. A test can read its raw bytes, inject faults, or simulate a power loss. */

@@ -81,16 +81,14 @@ describe("the raise", () => {
       )
       const oldRequest = withClient((client) => client.call("UpgradeFinish"))
       expect(yield* Effect.provide(oldRequest, follower)).toMatchObject({ level: 12 })
-      const { network } = cluster.placeOf(followerName)
-      const { exchange } = network
-      network.exchange = ({ to }, answer) => (to === followerName ? Effect.never : answer)
+      cluster.isolate(followerName)
       expect(
         yield* Effect.flip(Effect.provide(withClient(LevelCheck.raise), leader))
       ).toMatchObject({
         _tag: "CapabilityCheckFailed",
         nodes: [{ nodeName: followerName }]
       })
-      network.exchange = exchange
+      cluster.heal()
       expect(yield* levels).toEqual([12, 12, 12])
       yield* Effect.provide(withClient(LevelCheck.raise), follower)
       expect(yield* levels).toEqual([13, 13, 13])
