@@ -65,9 +65,11 @@ export const make = Effect.gen(function* () {
   const readIndex = Effect.withFiber((fiber) =>
     ClientChoice.canLeave(fiber) ? readIndexOrAway : engine.readIndex
   )
-  const awaitReadIndex = timeoutOrElse(readIndex, () =>
-    Effect.fail(new ProposalTimedOut({ timeoutMillis }))
-  )
+  const awaitReadIndex = timeoutOrElse(readIndex, () => {
+    const disk = engine.hungDisk()
+    const cause = disk !== undefined && { readDelay: DiskWait.detailOf(disk) }
+    return Effect.fail(new ProposalTimedOut({ timeoutMillis, ...cause }))
+  })
   const viewWith =
     <E>(onMalformed: (error: Malformed) => Effect.Effect<never, E>) =>
     <A>(read: (applied: AppliedState["Service"]) => A, needsEngine = false) =>

@@ -293,17 +293,17 @@ describe("a recorded loss", () => {
   it("is not accepted by the name of an earlier loss at the same index", function* (service) {
     yield* (yield* service.holder()).stop
     const restore = service.backup()
-    const loseEntry20 = function* (options) {
+    const loseEntry30 = function* (options) {
       const holder = yield* service.holder(options)
-      while (service.head.last.index < 20) yield* holder.put("a")
+      while (service.head.last.index < 30) yield* holder.put("a")
       restore()
       yield* expectLoss(holder, "stored")
-      expect(service.notice.lost.index).toBe(20)
+      expect(service.notice.lost.index).toBe(30)
       expect(holder.error.entry).toBe(service.accepting.acceptedLoss)
     }
-    yield* loseEntry20({})
+    yield* loseEntry30({})
     const first = service.accepting
-    yield* loseEntry20(first)
+    yield* loseEntry30(first)
     yield* expectLoss(yield* service.start(first), "skipped")
   })
 

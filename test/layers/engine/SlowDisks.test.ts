@@ -198,6 +198,15 @@ describe.each([
     })
   )
 
+  it.effect("names the disk when a caller without another member has waited in vain", () =>
+    Effect.gen(function* () {
+      const { at, name } = yield* hung
+      const { message } = yield* inTime(Effect.flip(at(name, get())))
+      expect(message).toContain(`ms: the disk that holds this node's ${part}`)
+      expect(message).not.toContain("may not be applied")
+    })
+  )
+
   it.effect("passes renewals and writes on in time, also after the leader has changed again", () =>
     Effect.gen(function* () {
       const { at, cluster, name, pass, renew } = yield* hung
