@@ -6,6 +6,7 @@ import { assert, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import * as Layer from "effect/Layer"
+import * as Quiet from "../../scripts/processes/Quiet.ts"
 import { Kv, SealogClient } from "../../src/client.ts"
 import { KekProviderFile, restoreKeys, runProcedure } from "../../src/index.ts"
 import * as CommandInProcess from "../support/CommandInProcess.ts"
@@ -126,6 +127,7 @@ it.live("a restore outlives the leader, with true counts, and loses no write of 
     ).toMatchObject({ restored: 0, changed: written.size, same: keyCount - written.size })
 
     yield* ProcessCluster.serveAt(leader.place, kek)
+    yield* Quiet.wait(all)
     yield* succeed("encryption", "audit", ...at)
   })
 )
