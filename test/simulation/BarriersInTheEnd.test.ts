@@ -22,7 +22,8 @@ const shutBehindLeader = swapped(() => {
     swap(QuiescenceBarrier, (barrier) => ({
       ...barrier,
       open: () => {
-        node.isShut = node.engine?.status().role !== "Leader"
+        // The barrier stays closed if the node leads again, as it may after a rewrite's rolling copies.
+        node.isShut ||= node.engine?.status().role !== "Leader"
         if (!node.isShut) barrier.open()
       }
     })),
