@@ -7,7 +7,6 @@ import { KekProvider } from "../../src/services/encryption/KekProvider.ts"
 import { kekValue } from "../support/MemoryNode.ts"
 import * as PrefixEncryption from "./PrefixEncryption.ts"
 import type { SimulatedDisk } from "./SimulatedDisk.ts"
-import type { SimulatedNode } from "./SimulatedNode.ts"
 
 const next = kekValue + 1
 
@@ -32,7 +31,7 @@ export const kekOf = (value: number): KeyEncryptionKey => keks[values.indexOf(va
 
 /** Returns the node's KEK provider. No two nodes get the same wrong KEK. */
 export function providerOf(
-  { kek, name }: SimulatedNode,
+  { kek, name }: { readonly kek: string; readonly name: string },
   { kekSource }: SimulatedDisk
 ): Layer.Layer<KekProvider> {
   if (kek === "missing") return KekProviderNone.layer

@@ -213,7 +213,8 @@ it.effect(
         Effect.sync(() => ({
           backlog: { dueMillis: Math.min(dueMillis, times.push(dueMillis)), expiredCount: 7 }
         }))
-      const purge = Stream.runDrain(Purge.make({ call, deadlineMillis: 0 } as never, {}))
+      const client = { call, deadlineMillis: 0, encryptionStatus: Effect.succeed({}) }
+      const purge = Stream.runDrain(Purge.make(client as never, {}))
       const [failure] = yield* Effect.all([Effect.flip(purge), TestClock.adjust("3 minutes")], {
         concurrency: 2
       })
