@@ -56,6 +56,7 @@ export class DiskWait {
   private behind: LeftBehind | undefined = undefined
   /** The writes of arriving snapshots. They run beside the rounds. */
   private readonly stagings = new Set<LeftBehind & { millis: number }>()
+  private stagingMillis = 0
 
   constructor(tickMillis: number) {
     this.tickMillis = tickMillis
@@ -68,9 +69,10 @@ export class DiskWait {
   }
 
   get leftBehind(): LeftBehind | undefined {
-    // A member that needs a snapshot is behind in any case.
+    // A member that needs a snapshot is behind in any case. One of these waits can span four commits.
     for (const staging of this.stagings)
-      if (staging.millis > stalledMillis + 2 * this.writeMillis) return staging
+      if (staging.millis > slowMillisMax + 3 * Math.max(this.writeMillis, this.stagingMillis))
+        return staging
     return this.behind
   }
 
@@ -117,7 +119,10 @@ export class DiskWait {
   staging(leader: MemberId): () => void {
     const staging = { disk: "state" as const, leader, millis: 0 }
     this.stagings.add(staging)
-    return () => void this.stagings.delete(staging)
+    return () => {
+      this.stagings.delete(staging)
+      this.stagingMillis = Math.min(staging.millis, slowMillisMax)
+    }
   }
 
   /** Call this when a message arrives, before it enters the inbox. */

@@ -63,9 +63,16 @@ const make = Effect.gen(function* () {
   const engine = yield* RaftEngine
   const nowMillis = yield* MonotonicClock.now
   const { endExpired, find, keep, leading, list, revoke, times, tryGrant } = yield* makeTimes
-  /** A leader whose disk hangs fails once it is replaced, so that a renewal reaches its successor in time. */
+  const steppedDown = Effect.callback<void>((resume) =>
+    Effect.sync(
+      engine.watchLeadership(() => {
+        if (engine.intake()._tag === "Shut") resume(Effect.yieldNow)
+      })
+    )
+  )
+  /** A replaced leader does not wait for its own disk, so that a renewal reaches its successor in time. */
   const whileLeading = Effect.raceFirst(
-    Effect.flatMap(engine.leftBehind, () =>
+    Effect.flatMap(Effect.raceFirst(engine.leftBehind, steppedDown), () =>
       Effect.fail(new NotLeader({ leader: engine.status().leader }))
     )
   )

@@ -220,6 +220,33 @@ describe.each([
   )
 })
 
+it.effect(
+  "a slow leader that steps down passes a waiting renewal on before its next commit ends",
+  () =>
+    Effect.gen(function* () {
+      const { at, cluster, followers, leader, pass, slow, writeAt } = yield* setUp()
+      const leaseId = "1".repeat(32) as LeaseId
+      yield* inTime(
+        at(
+          leader,
+          Leases.use((leases) => leases.grant({ leaseId, ttlMillis: 10_000 }))
+        )
+      )
+      slow([leader], hangs)
+      yield* writeAt(leader)
+      yield* pass(100)
+      const renewal = yield* start(
+        at(
+          leader,
+          Leases.use((leases) => leases.keepAlive(leaseId))
+        )
+      )
+      yield* until(() => followers.some((name) => cluster.engine(name).intake()._tag === "Open"))
+      slow([leader], 1_000)
+      expect(yield* inTime(Fiber.join(renewal), 500)).toEqual({ ttlMillis: 10_000 })
+    })
+)
+
 it.effect("a member whose disk hangs under an arriving snapshot sends its clients away", () =>
   Effect.gen(function* () {
     const parts = yield* setUp(1, { compactionEntries: 10, compactionTailEntries: 3 })
@@ -230,7 +257,7 @@ it.effect("a member whose disk hangs under an arriving snapshot sends its client
     yield* until(() => cluster.engine(leader).status().firstIndex > 20)
     slow([name], hangs, "stage")
     yield* inTime(Effect.andThen(cluster.start(name), serve(name)))
-    const refusal = yield* inTime(Effect.flip(at(name, withOthers(get()))), 4_500)
+    const refusal = yield* inTime(Effect.flip(at(name, withOthers(get()))), 7_000)
     expect(refusal.message).toContain("the disk that holds this node's state")
     expect(statusOf(name).isDiskStuck).toBe(true)
     expect(lines.of("DiskWaitLong")).toMatchObject([{ disk: "state" }])

@@ -49,6 +49,7 @@ export const inTime = <A, E, R>(
 /**
  * `inTime` for a client of `member`. If a majority is fast, a hang excuses no delay, because the client must
  * move. A steadily slow member keeps its clients, so only they may wait for it.
+ * Any client can be one of the leader's.
  */
 export const servedInTime = <A, E, R>(
   scene: Scene,
@@ -57,8 +58,9 @@ export const servedInTime = <A, E, R>(
   limit: Limit,
   work: Effect.Effect<A, E, R>
 ) => {
-  const { round, victims } = scene
-  const isSlowed = victims.includes(member) && hangMillisOf(round) === 0
+  const { leader, round, victims } = scene
+  const isSlowed =
+    (victims.includes(member) || victims.includes(leader)) && hangMillisOf(round) === 0
   return (hasFastMajority(round) && !isSlowed ? within : inTime)(
     scene,
     `${what} at ${member}`,
