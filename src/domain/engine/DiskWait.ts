@@ -55,7 +55,7 @@ export class DiskWait {
   /** Set from the moment in which a round is left behind, until the next round. */
   private behind: LeftBehind | undefined = undefined
   /** The writes of arriving snapshots. They run beside the rounds. */
-  private readonly stagings = new Set<LeftBehind & { millis: number }>()
+  private readonly stagings = new Set<{ disk: Disk; leader: MemberId; millis: number }>()
   private stagingMillis = 0
 
   constructor(tickMillis: number) {
@@ -136,7 +136,10 @@ export class DiskWait {
   tick(standing: () => Standing): Message | undefined {
     const { disk, news } = this
     this.news = undefined
-    for (const staging of this.stagings) staging.millis += this.tickMillis
+    for (const staging of this.stagings) {
+      staging.millis += this.tickMillis
+      staging.leader = news?.from ?? staging.leader
+    }
     if (disk === undefined) {
       this.stateMillis = Math.max(0, this.stateMillis - this.tickMillis)
       return undefined

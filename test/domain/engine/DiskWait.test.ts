@@ -78,3 +78,16 @@ it("a member that writes a committed entry needs no further evidence than a hear
   }
   expect(wait.leftBehind).toEqual({ disk: "log", leader: 2 })
 })
+
+it("a member that waits under a snapshot names the present leader, not the snapshot's sender", () => {
+  const wait = new DiskWait(100)
+  const ended = wait.staging(2)
+  for (let millis = 0; millis <= 5_000; millis += 100) {
+    expect(wait.leftBehind).toBeUndefined()
+    wait.heard(from(3, 6, 10))
+    wait.tick(standing)
+  }
+  expect(wait.leftBehind).toMatchObject({ disk: "state", leader: 3 })
+  ended()
+  expect(wait.leftBehind).toBeUndefined()
+})
