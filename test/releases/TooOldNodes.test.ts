@@ -52,6 +52,8 @@ describe("a client", () => {
       const program = yield* programOf(ReleasedPrograms.tooOld, context)
       const [a, b] = (yield* ProcessCluster.places(2)) as [Place, Place]
       const oldA = yield* ProcessCluster.serveAt(a, [], { program })
+      // A store that this release creates cannot go back.
+      yield* Process.stop(yield* ProcessCluster.serveAt(b, [], { program }), "SIGTERM")
       const newB = yield* ProcessCluster.serveAt(b)
       const put = Effect.provideContext(
         Kv.put("k", "v"),
