@@ -52,7 +52,7 @@ export const beginAad = (
   moreBytes: number
 ): ByteWriter =>
   ByteWriter.allocate(25 + moreBytes)
-    .ascii(label)
+    .u8(label.charCodeAt(0))
     .u8(version)
     .u8(flag)
     .u32(key.id)

@@ -24,6 +24,12 @@ export interface RowChange extends StoredChange {
   readonly table: Table
 }
 
+/** A row whose name is not in the tree yet. It gets its `data` with its id. */
+interface NewRow extends NameTree.NameChange {
+  readonly change: RowChange
+  data: Buffer | undefined
+}
+
 export interface Options {
   readonly stored: StoredRows.StoredReader
   readonly drawBytes: DrawBytes
@@ -155,7 +161,7 @@ export class SealedWriter {
 
   private addChanges(changes: ReadonlyArray<RowChange>, rows: Array<StoredChange>): void {
     const nameChanges: Array<NameTree.NameChange> = []
-    const newRows: Array<RowChange & { readonly name: Buffer }> = []
+    const newRows: Array<NewRow> = []
     for (const change of changes) {
       const { key, table, value } = change
       const prefix = StoredRows.prefixOf(table)
@@ -167,7 +173,10 @@ export class SealedWriter {
       const name = StoredRows.nameOf(prefix, key)
       const data = NameTree.find(this.nodes, name)
       if (data === undefined) {
-        if (value !== undefined) newRows.push({ table, key, value, name })
+        if (value === undefined) continue
+        const newRow = { change, name, data: undefined }
+        newRows.push(newRow)
+        nameChanges.push(newRow)
         continue
       }
       const rowId = rowIdIn(data)
@@ -181,15 +190,16 @@ export class SealedWriter {
       }
     }
     // Names arrive in sorted order during a copy or an import. Shuffle them, so that the row ids do not
-    // reveal that order.
+    // reveal that order. `nameChanges` keeps the order, which makes its sorting cheap.
     this.ids.shuffle(newRows)
-    for (const { name, table, value } of newRows) {
+    for (const newRow of newRows) {
+      const { table, value } = newRow.change
       const id = this.ids.rowId(table, this.reader.unwritten)
       const data = leafDataOf(encodeId(id), createdOf(table, value!))
       this.reader.unwritten.add(id)
       rows.push({ table, key: rowIdIn(data), value })
       this.grow(table, 1)
-      nameChanges.push({ name, data })
+      newRow.data = data
     }
     NameTree.change(this.nodes, nameChanges.sort(byName))
   }

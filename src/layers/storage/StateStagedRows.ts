@@ -65,9 +65,7 @@ export class StagedRows {
   write(rows: ReadonlyArray<StagedRow>): Effect.Effect<void, SpaceLow | StateWriteFailure> {
     return Effect.suspend(() => {
       invariant(!this.isComplete, "nothing is added to a complete state")
-      const changes = changesOf(rows)
-      this.options.environment.file.observeCopied(changes)
-      this.batch.add(changes)
+      this.options.environment.file.observeCopied(changesOf(rows, this.batch))
       const { bytes, count } = this.batch
       const isFull = bytes >= Limits.stagedBatchBytes || count >= Limits.stateWaitingCountMax
       return isFull ? this.writeBatch : Effect.void
