@@ -141,13 +141,6 @@ export function encodeResult(groupId: GroupId, key: Uint8Array, result: StoredRe
 /** The number of bytes that `encodeResult` adds to a result. */
 export const resultOverheadBytes = resultHeaderBytes + Record.checksumBytes
 
-/** Reads a result record's header without its checksum, so that damage in the result stops no write. */
-export function peekResult({ value }: Row): Pick<StoredResult, "index" | "isSealed"> {
-  const reader = new ByteReader("stored result", value)
-  reader.u8()
-  return { isSealed: reader.u8() === 1, index: reader.u64() as LogIndex }
-}
-
 /** Decodes a result record. The returned `bytes` are a view of the row's value, not a copy. */
 export const decodeResult = (groupId: GroupId, { key, value }: Row): Decoded<StoredResult> =>
   Record.decodeAs(identityOf(groupId, key), value, (reader) => {
