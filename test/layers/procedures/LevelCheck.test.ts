@@ -3,10 +3,12 @@ import { describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Logger from "effect/Logger"
 import * as Level from "../../../src/domain/level/Level.ts"
+import * as EncryptEverything from "../../../src/layers/procedures/EncryptEverything.ts"
 import * as LevelCheck from "../../../src/layers/procedures/LevelCheck.ts"
 import type { Client } from "../../../src/layers/procedures/ProcedureClient.ts"
 import { inTime } from "../../support/FrontedCluster.ts"
 import { kek } from "../../support/MemoryNode.ts"
+import { stopAt } from "../operations/Program.ts"
 import { upgradedCluster, withClient } from "./UpgradedCluster.ts"
 
 const older = { level: Level.automatic }
@@ -93,5 +95,52 @@ describe("the raise", () => {
       yield* Effect.provide(withClient(LevelCheck.raise), follower)
       expect(yield* levels).toEqual([13, 13, 13])
     }).pipe(Effect.provide([kek(), Logger.layer([])]), (test) => inTime(test, 200_000))
+  )
+})
+
+describe("the encryption of a store of level 12, through a member that lags behind,", () => {
+  /** Runs the first step, which holds the raise, and returns the members' levels. */
+  const levelsAfter = (beginSealed: boolean, lagging: (client: Client) => Client) =>
+    Effect.gen(function* () {
+      const { follower, statuses } = yield* upgradedCluster(beginSealed)
+      const firstStep = withClient((client) =>
+        stopAt(EncryptEverything.makeForProgram(lagging(client)), "StepDone")
+      )
+      yield* Effect.andThen(Effect.provide(firstStep, follower), Effect.sleep("2 seconds"))
+      return statuses().map(({ level }) => level)
+    }).pipe(Effect.scoped, Effect.provide([kek(), Logger.layer([])]), (test) =>
+      inTime(test, 200_000)
+    )
+
+  const withCatchUp = (client: Client, catchUp: Effect.Effect<unknown, unknown>): Client => ({
+    ...client,
+    call: ((name: "CatchUp", payload: never) =>
+      name === "CatchUp" ? catchUp : client.call(name, payload)) as Client["call"]
+  })
+
+  it.effect("does not raise a finished store", () =>
+    Effect.gen(function* () {
+      const levels = yield* levelsAfter(true, (client) => {
+        let isBehind = true
+        const catchUp = Effect.suspend(() => {
+          isBehind = false
+          return client.call("CatchUp")
+        })
+        const encryptionStatus = Effect.map(client.encryptionStatus, ({ rewrite, ...status }) =>
+          isBehind ? status : { ...status, rewrite: rewrite! }
+        )
+        return { ...withCatchUp(client, catchUp), encryptionStatus }
+      })
+      expect(levels).toEqual([12, 12, 12])
+    })
+  )
+
+  it.effect("raises a plaintext store, even if that member never catches up", () =>
+    Effect.gen(function* () {
+      const neverDone = Effect.succeed({ isConfirmed: false })
+      expect(yield* levelsAfter(false, (client) => withCatchUp(client, neverDone))).toEqual([
+        13, 13, 13
+      ])
+    })
   )
 })
