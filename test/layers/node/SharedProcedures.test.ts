@@ -383,6 +383,25 @@ describe("on a log in a database, the procedure", () => {
     }
   )
 
+  scenario(
+    "retireDek removes every earlier entry, but leaves the log's copy to the scrub, which may run beside it",
+    function* (database) {
+      const rotate = runProcedure(NodeProcedures.rotateDek({ purpose: "storage" }))
+      yield* Effect.gen(function* () {
+        yield* write
+        const [first, second] = [yield* rotate, yield* rotate]
+        // The first retirement runs the rewrite, so the second needs no scrub.
+        yield* runProcedure(NodeProcedures.retireDek({ keyId: first.replacedKeyId }))
+        yield* write
+        const { last } = database.read(log).head
+        const { logIndex } = (yield* ownAudit).oldest!
+        yield* runProcedure(NodeProcedures.retireDek({ keyId: second.replacedKeyId }))
+        expect(database.read(log).head.trimmed.index).toBeGreaterThanOrEqual(last.index)
+        expect((yield* ownAudit).oldest).toMatchObject({ logIndex })
+      }).pipe(database.open(required))
+    }
+  )
+
   scenario("changeKek leaves a log that only the new KEK opens", function* (database) {
     yield* database.fill(required)
     const newKek = new KeyEncryptionKey(Buffer.alloc(32, 8))
