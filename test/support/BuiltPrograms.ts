@@ -32,6 +32,7 @@ const programs = [
   "test/power-loss/CheckProcess.ts",
   "test/power-loss/RunProcess.ts",
   "test/support/ProcessScrub.ts",
+  "test/support/ProcessSealingCopy.ts",
   "test/support/ProcessSnapshotInstall.ts"
 ] as const
 
