@@ -35,7 +35,11 @@ export async function write(options: Options): Promise<ReadonlyArray<string>> {
     dir: options.directory,
     format: "esm",
     entryFileNames: "[name].js",
-    chunkFileNames: "[name]-[hash].js"
+    chunkFileNames: "[name]-[hash].js",
+    // Each file costs time at the start, so all that a lone program always loads goes into one file.
+    ...(Object.keys(options.programs).length === 1 && {
+      codeSplitting: { groups: [{ name: "start", tags: ["$initial"] }] }
+    })
   })
   await bundle.close()
   const chunks = output.filter((part): part is OutputChunk => part.type === "chunk")

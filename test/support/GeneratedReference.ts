@@ -7,8 +7,10 @@ import { join } from "node:path"
 import * as CommandSpec from "effect/cli/CommandSpec"
 import * as Option from "effect/Option"
 import { type Meaning, meanings } from "../../src/domain/api/FailureMeaning.ts"
-import { tree } from "../../src/layers/command/CommandLine.ts"
+import * as CommandTree from "../../src/layers/command/CommandTree.ts"
 import { defaults as defaultSettings } from "../../src/layers/node/NodeConfigLive.ts"
+
+const tree = await CommandTree.load([])
 
 type Row = ReadonlyArray<string>
 

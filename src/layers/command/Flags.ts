@@ -11,22 +11,61 @@ import * as Pkcs11Uri from "../../domain/encryption/Pkcs11Uri.ts"
 import { type LogIndex, NodeName } from "../../domain/Ids.ts"
 import * as Limits from "../../domain/Limits.ts"
 
-/** The environment variables of all flags. A `--config` file uses the same names. */
-export const variables = new Set<string>()
-
 /**
- * Returns the name of a flag's environment variable, and adds it to `variables`. For example, `peer-listen`
- * becomes `SEALOG_PEER_LISTEN`.
+ * The flags that have an environment variable. A process loads only its own command, but must know the
+ * variables of all commands, because they share a `--config` file and an environment.
  */
-export const variableOf = (flag: string): string => {
-  const name = variableNameOf(flag)
-  variables.add(name)
-  return name
-}
+const settings = [
+  "accept-loss",
+  "access",
+  "advertise",
+  "allow-local-users",
+  "ballast-bytes",
+  "begin-in-plaintext",
+  "bootstrap",
+  "bootstrap-secret",
+  "compaction-entries",
+  "compaction-tail-entries",
+  "data-dir",
+  "database",
+  "database-log",
+  "database-password-file",
+  "election-timeout",
+  "endpoint",
+  "join",
+  "keep-history",
+  "kek-command",
+  "kek-env",
+  "kek-file",
+  "kek-pkcs11",
+  "listen",
+  "log-access",
+  "log-format",
+  "log-level",
+  "metrics-listen",
+  "metrics-need-access",
+  "name",
+  "otlp-endpoint",
+  "peer-advertise",
+  "peer-listen",
+  "require-intact-log",
+  "rotate-keys-after",
+  "store-bytes-max",
+  "tls-cert-file",
+  "tls-key-file"
+] as const
 
-/** Like {@link variableOf}, for a flag that might have no variable. */
+export type Setting = (typeof settings)[number]
+
+/** Returns the name that a flag's variable would have: `peer-listen` becomes `SEALOG_PEER_LISTEN`. */
 export const variableNameOf = (flag: string): string =>
   `SEALOG_${flag.toUpperCase().replaceAll("-", "_")}`
+
+/** Like {@link variableNameOf}, for a flag that has a variable. */
+export const variableOf: (flag: Setting) => string = variableNameOf
+
+/** The environment variables of all flags. A `--config` file uses the same names. */
+export const variables: ReadonlySet<string> = new Set(settings.map(variableOf))
 
 /** The `--out` flag: the path of a file to create. Only the file's owner gets permission to read it. */
 export const newFile: Flag.Flag<string> = Flag.String("out").pipe(
@@ -35,7 +74,7 @@ export const newFile: Flag.Flag<string> = Flag.String("out").pipe(
 )
 
 /** Creates a string flag that falls back to its environment variable. */
-export const textFlag = (name: string): Flag.Flag<string> =>
+export const textFlag = (name: Setting): Flag.Flag<string> =>
   Flag.String(name).pipe(Flag.withFallbackConfig(Config.String(variableOf(name))))
 
 /** Makes a flag optional. An omitted flag is `undefined`. */
@@ -47,7 +86,7 @@ export const optionalText = (name: string, metavar: string, description: string)
   Flag.String(name).pipe(Flag.withMetavar(metavar), Flag.withDescription(description), given)
 
 /** Like {@link optionalText}, for a flag that falls back to its environment variable. */
-export const optionalSetting = (name: string, metavar: string, description: string) =>
+export const optionalSetting = (name: Setting, metavar: string, description: string) =>
   textFlag(name).pipe(Flag.withMetavar(metavar), Flag.withDescription(description), given)
 
 /**
@@ -66,7 +105,7 @@ export const plainToggle = (name: string, description: string): Flag.Flag<boolea
   Flag.Boolean(name).pipe(Flag.withDescription(description), Flag.withDefault(false))
 
 /** Like {@link plainToggle}, for a flag that falls back to its environment variable. */
-export const toggleSetting = (name: string, description: string): Flag.Flag<boolean> =>
+export const toggleSetting = (name: Setting, description: string): Flag.Flag<boolean> =>
   Flag.Boolean(name).pipe(
     Flag.withFallbackConfig(Config.Boolean(variableOf(name))),
     Flag.withDescription(description),
@@ -87,7 +126,7 @@ export const durationExpected = (): string =>
 export const duration = (name: string): Flag.Flag<number> =>
   Flag.String(name).pipe(Flag.withMetavar("DURATION"), Flag.filterMap(millisOf, durationExpected))
 
-export const endpointFlag = (name: string, portMin: number) =>
+export const endpointFlag = (name: Setting, portMin: number) =>
   textFlag(name).pipe(
     Flag.withMetavar("HOST:PORT"),
     Flag.filterMap(

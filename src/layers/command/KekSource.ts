@@ -65,7 +65,7 @@ const sources = (
 
 export const isGiven = (flags: KekFlags): boolean => sources(flags, {}).length > 0
 
-const flagNames: Readonly<Record<keyof KekFlags, string>> = {
+const flagNames: Readonly<Record<keyof KekFlags, Flags.Setting>> = {
   kekFile: "kek-file",
   kekVariable: "kek-env",
   kekCommand: "kek-command",

@@ -1,7 +1,7 @@
 /** What a procedure's command prints after Ctrl-C. */
 import { expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
-import * as CommandLine from "../../../src/layers/command/CommandLine.ts"
+import * as CommandTree from "../../../src/layers/command/CommandTree.ts"
 import * as Interruption from "../../../src/layers/command/Interruption.ts"
 import * as Usage from "../../../src/layers/command/Usage.ts"
 import * as CommandInProcess from "../../support/CommandInProcess.ts"
@@ -9,10 +9,9 @@ import { servedNode } from "../../support/ServedNode.ts"
 
 it.each(Object.keys(Interruption.lines))(
   "each command in the table of Ctrl-C messages exists: `%s`",
-  (name) => {
-    expect(Usage.of(CommandLine.tree, name.split(" ")).command.path.join(" ")).toBe(
-      `sealog ${name}`
-    )
+  async (name) => {
+    const line = name.split(" ")
+    expect(Usage.of(await CommandTree.load(line), line).command.path).toEqual(["sealog", ...line])
   }
 )
 

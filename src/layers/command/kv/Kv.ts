@@ -5,36 +5,24 @@
  * Proof: `test/e2e/Kv.test.ts`.
  */
 import * as Command from "effect/cli/Command"
-import type * as GlobalFlag from "effect/cli/GlobalFlag"
-import type * as FileSystem from "effect/FileSystem"
-import type * as Stdio from "effect/Stdio"
-import * as Delete from "./Delete.ts"
-import * as Get from "./Get.ts"
-import * as History from "./History.ts"
-import * as ImportExport from "./ImportExport.ts"
-import * as Put from "./Put.ts"
-import * as Range from "./Range.ts"
-import * as Restore from "./Restore.ts"
-import * as Txn from "./Txn.ts"
-import * as Watch from "./Watch.ts"
+import * as Subcommands from "../Subcommands.ts"
 
-/** The services that the subcommands require. */
-type Environment = GlobalFlag.Setting.Identifier<"json"> | FileSystem.FileSystem | Stdio.Stdio
+const loaders: Subcommands.Loaders = {
+  put: async () => (await import("./Put.ts")).command,
+  get: async () => (await import("./Get.ts")).command,
+  delete: async () => (await import("./Delete.ts")).command,
+  range: async () => (await import("./Range.ts")).command,
+  watch: async () => (await import("./Watch.ts")).command,
+  history: async () => (await import("./History.ts")).command,
+  txn: async () => (await import("./Txn.ts")).command,
+  export: async () => (await import("./ImportExport.ts")).exportation,
+  import: async () => (await import("./ImportExport.ts")).importation,
+  restore: async () => (await import("./Restore.ts")).command
+}
 
-export const command: Command.Command<"kv", object, object, Error, Environment> = Command.make(
-  "kv"
-).pipe(
-  Command.withDescription("Read and write keys"),
-  Command.withSubcommands([
-    Put.command,
-    Get.command,
-    Delete.command,
-    Range.command,
-    Watch.command,
-    History.command,
-    Txn.command,
-    ImportExport.exportation,
-    ImportExport.importation,
-    Restore.command
-  ])
-)
+/** `rest` holds the words after `kv`. */
+export const load = async (rest: ReadonlyArray<string>): Promise<Subcommands.Subcommand> =>
+  Command.make("kv").pipe(
+    Command.withDescription("Read and write keys"),
+    Command.withSubcommands(await Subcommands.load(loaders, rest))
+  )

@@ -16,7 +16,7 @@ import * as KekSource from "../KekSource.ts"
 
 /** Creates a flag for a whole number, which falls back to its environment variable. */
 const numberSetting = (
-  name: string,
+  name: Flags.Setting,
   unit: string,
   isValid: (count: number) => boolean,
   expected: string
@@ -27,7 +27,7 @@ const numberSetting = (
     Flag.filter(isValid, () => expected)
   )
 
-const count = (name: string, min: number) =>
+const count = (name: Flags.Setting, min: number) =>
   numberSetting(
     name,
     "ENTRIES",
