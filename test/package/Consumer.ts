@@ -212,7 +212,9 @@ export const examplesIn = (folder: string): ReadonlyArray<string> =>
 /** A digest of each file that the build has written, by path. */
 export const digestsOf = (folder: string): Readonly<Record<string, string>> => {
   const cwd = join(folder, "node_modules/sealog/dist")
-  const paths = globSync("**/*", { cwd }).filter((path) => statSync(join(cwd, path)).isFile())
+  const paths = globSync("**/*", { cwd }).filter(
+    (path) => !path.startsWith("command/cache/") && statSync(join(cwd, path)).isFile()
+  )
   return Object.fromEntries(
     paths.map((path) => [path, hash("sha256", readFileSync(join(cwd, path)))])
   )

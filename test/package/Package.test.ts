@@ -229,6 +229,21 @@ describe("the npm package", () => {
     expect(readFileSync(join(installed, bin.sealog), "utf8")).toMatch(/^#!\/usr\/bin\/env node\n/)
   })
 
+  it("leaves the compile cache out of the tarball, and a secret out of the cache", async () => {
+    const kekFile = join(folder, "kek")
+    const main = join(source, "dist/main.js")
+    expect((await node(main, "kek", "generate", "--out", kekFile)).code).toBe(0)
+    const line = ["kv", "put", "canary-name", "canary-value", "--endpoint", join(folder, "SOCKET")]
+    expect((await node(main, ...line)).stderr).toContain("EndpointUnreachable")
+    const cached = globSync("dist/command/cache/*/*", { cwd: source })
+    const bytes = Buffer.concat(cached.map((path) => readFileSync(join(source, path))))
+    const texts = ["EndpointUnreachable", "canary-", readFileSync(kekFile)]
+    expect(texts.map((text) => bytes.includes(text))).toEqual([true, false, false])
+    const again = await run(source, "npm", "pack", "--dry-run", "--ignore-scripts", "--json")
+    const [{ files }] = JSON.parse(again.stdout)
+    expect(files.map(({ path }: { readonly path: string }) => path)).toEqual(packed)
+  })
+
   it("names the required Node version when the command runs on an older version", async () => {
     const path = join(installed, "package.json")
     const manifest = readFileSync(path, "utf8")
