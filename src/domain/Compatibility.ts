@@ -17,14 +17,18 @@ export const tooOld = `it runs a release before ${oldestVersion}`
 /**
  * The fields that a node adds to its RPC response to a frame. Raise `protocol` when a later client must know
  * of a change. Protocol 1 implies these offers and `hasDirectPath`, which only clients before 2.0.0 need. It
- * also accepts a direct message of writes `withExpiry`, and one that arrives slowly.
+ * also accepts a direct message of writes `withExpiry`, and one that arrives slowly. Protocol 2 accepts a
+ * direct message with a range.
  */
 export const announcement = {
-  protocol: 1,
+  protocol: 2,
   hasLifetimes: true,
   hasGets: true,
   keepsOrder: true
 } as const
+
+/** The first protocol that has ranges on the direct path. */
+export const directRangesProtocol = 2
 
 /** What a node has shown of its release: its response to a frame, or its version. */
 export type Evidence =

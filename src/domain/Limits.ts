@@ -36,6 +36,10 @@ export const rangeEntriesMax = 10_000
  * is rejected. `api/SealogApi` asserts that the largest response fits in a message on the wire.
  */
 export const answerBytesMax = 4 * mebibyte
+/** The memory for the decrypted rows of recent ranges, on each node (SPEC §9). */
+export const rangeCacheBytesMax = 24 * mebibyte
+/** All those rows go this long after the first one came. A range then meets any damage on the disk. */
+export const rangeCacheMillisMax = 30_000
 /** The largest key that LMDB accepts with the page sizes in use. */
 export const lmdbKeyBytesMax = 1978
 

@@ -1,5 +1,5 @@
 /**
- * Encodes the messages of the direct path, which carries frames of puts and gets without the envelope and the
+ * Encodes the messages of the direct path, which carries puts, gets and ranges without the envelope and the
  * schemas of RPC (SPEC §9). Both kinds of message share one connection.
  *
  * Every RPC message is a frame (`FrameCollector`) of at least one byte. So an empty frame is free to mean
@@ -16,6 +16,7 @@
  * - 5, refusal: a `KvFrame` with one failure. None of the calls was started.
  * - 6, defect: text in UTF-8. The outcome of the calls is unknown.
  * - 9, writes `withExpiry`: like 1. Only a node that announces a protocol number accepts this kind.
+ * - 10, range, and 11, page: a `RangeFrame`. They need protocol 2.
  *
  * The messages of watches (SPEC §22) have a count instead of the id, and then that many ids of watches:
  * - 7, changes: the ids, then one `ChangeFrame` for all these watches.
@@ -24,8 +25,9 @@
 import * as Result from "effect/Result"
 import { ByteReader, type Decoded } from "../bytes/ByteReader.ts"
 import { ByteWriter } from "../bytes/ByteWriter.ts"
-import { frameBytesOf } from "./FrameCollector.ts"
+import { type Frames, frameBytesOf } from "./FrameCollector.ts"
 import * as KvFrame from "./KvFrame.ts"
+import * as RangeFrame from "./RangeFrame.ts"
 
 export type Request = { readonly id: number } & (
   | {
@@ -39,11 +41,13 @@ export type Request = { readonly id: number } & (
       readonly stale: boolean
       readonly withExpiry?: boolean
     }
+  | { readonly _tag: "Range"; readonly query: RangeFrame.Query }
   | { readonly _tag: "Cancellation" }
 )
 
 export type Response = { readonly id: number } & (
   | { readonly _tag: "Answers"; readonly answers: ReadonlyArray<KvFrame.Answer> }
+  | { readonly _tag: "Page"; readonly page: RangeFrame.Page }
   | { readonly _tag: "Refusal"; readonly failure: KvFrame.CallFailure }
   | { readonly _tag: "Defect"; readonly cause: string }
 )
@@ -78,7 +82,9 @@ const kinds = {
   Defect: 6,
   Changes: 7,
   Acknowledgement: 8,
-  WritesWithExpiry: 9
+  WritesWithExpiry: 9,
+  Range: 10,
+  Page: 11
 } as const
 const getFlags = { stale: 1, withExpiry: 2, all: 3 } as const
 const headerBytes = 5
@@ -88,7 +94,9 @@ const none = new Uint8Array(0)
 export function encode(message: DirectMessage): Buffer {
   const body = bodyOf(message)
   const ids = "ids" in message ? message.ids : []
-  let length = headerBytes + (message._tag === "Gets" ? 1 : 4 * ids.length) + body.length
+  const page = message._tag === "Page" ? RangeFrame.encoderOf(message.page) : undefined
+  const bodyBytes = page?.size ?? body.length
+  let length = headerBytes + (message._tag === "Gets" ? 1 : 4 * ids.length) + bodyBytes
   const lengthBytes = Math.ceil((32 - Math.clz32(length)) / 7)
   const writer = ByteWriter.allocate(1 + lengthBytes + length).u8(0)
   for (; length >= 0x80; length >>>= 7) writer.u8((length & 0x7f) | 0x80)
@@ -99,6 +107,7 @@ export function encode(message: DirectMessage): Buffer {
   for (const id of ids) writer.u32(id)
   if (message._tag === "Gets")
     writer.u8((message.stale ? getFlags.stale : 0) | (message.withExpiry ? getFlags.withExpiry : 0))
+  page?.write(writer)
   return writer.bytes(body).done()
 }
 
@@ -108,6 +117,9 @@ function bodyOf(message: DirectMessage): Uint8Array {
       return KvFrame.encodeWrites(message.writes)
     case "Gets":
       return KvFrame.encodeKeys(message.keys)
+    case "Range":
+      return RangeFrame.encodeQuery(message.query)
+    case "Page":
     case "Cancellation":
     case "Acknowledgement":
       return none
@@ -122,10 +134,10 @@ function bodyOf(message: DirectMessage): Uint8Array {
   }
 }
 
-/** Decodes a message as {@link Splitter} returns it. Keys, values and results are views of `bytes`. */
-export function decode(bytes: Uint8Array): Decoded<DirectMessage> {
+/** Decodes a {@link Part}. Keys, values and results are views of `bytes`, except in a page. */
+export function decode(bytes: Uint8Array, rest: Part["rest"] = []): Decoded<DirectMessage> {
   const reader = new ByteReader("direct message", bytes)
-  const kind = reader.choice(kinds.Writes, kinds.WritesWithExpiry, "unknownTag")
+  const kind = reader.choice(kinds.Writes, kinds.Page, "unknownTag")
   if (kind === kinds.Changes || kind === kinds.Acknowledgement) {
     const ids = Array.from({ length: reader.within("u32", 1, idsMax) }, () => reader.u32())
     return reader.end(
@@ -135,6 +147,8 @@ export function decode(bytes: Uint8Array): Decoded<DirectMessage> {
     )
   }
   const id = reader.u32()
+  if (kind === kinds.Range)
+    return reader.end({ _tag: "Range", id, query: RangeFrame.readQuery(reader) })
   const flags = kind === kinds.Gets ? reader.choice(0, getFlags.all, "unknownFlag") : 0
   if (reader.isRefused || kind === kinds.Cancellation) {
     return reader.end({ _tag: "Cancellation", id })
@@ -163,6 +177,12 @@ export function decode(bytes: Uint8Array): Decoded<DirectMessage> {
         id,
         answers
       }))
+    case kinds.Page:
+      return Result.map(RangeFrame.decodePage([body, ...rest]), (page) => ({
+        _tag: "Page",
+        id,
+        page
+      }))
     case kinds.Refusal:
       return Result.flatMap(KvFrame.decodeAnswers(body), ([failure, ...others]) =>
         failure instanceof Error && others.length === 0
@@ -178,6 +198,8 @@ export function decode(bytes: Uint8Array): Decoded<DirectMessage> {
 export interface Part {
   readonly isDirect: boolean
   readonly bytes: Uint8Array
+  /** The further pieces of a page. */
+  readonly rest?: ReadonlyArray<Uint8Array>
 }
 
 /** Separates the direct messages of one connection from its RPC messages, and keeps their order. Mutable. */
@@ -189,7 +211,8 @@ export class Splitter {
    * Splits whole frames, as `FrameCollector` returns them. A caller passes an incomplete frame only if that
    * frame is too large. Its bytes and all later bytes then go to the RPC parser, which rejects them.
    */
-  split(frames: Uint8Array): Array<Part> {
+  split(frames: Frames): Array<Part> {
+    if (!(frames instanceof Uint8Array)) return this.splitPieces(frames)
     const parts: Array<Part> = []
     let rpcFrom = 0
     const endRpcAt = (until: number) => {
@@ -211,6 +234,18 @@ export class Splitter {
     endRpcAt(frames.length)
     return parts
   }
+
+  /** A page stays in its pieces, because its decoder copies it. */
+  private splitPieces(pieces: ReadonlyArray<Uint8Array>): Array<Part> {
+    const [first = none, ...rest] = pieces
+    let from = 1
+    while (first[from]! >= 0x80) from += 1
+    const bytes = first.subarray(from + 1)
+    const isPage = first[0] === 0 && bytes[0] === kinds.Page && bytes.length >= headerBytes
+    return isPage && !this.isDirectNext && !this.isOversized
+      ? [{ isDirect: true, bytes, rest }]
+      : this.split(Buffer.concat(pieces))
+  }
 }
 
 /** Copies a message that fills less than half of its buffer. A view would keep the whole buffer in memory. */
@@ -218,5 +253,7 @@ function detach(frames: Uint8Array, from: number, until: number): Uint8Array {
   // A stream of zeros is a stream of empty messages, which must not cost two arrays each.
   if (from === until) return none
   const bytes = frames.subarray(from, until)
+  // A page's decoder keeps no view.
+  if (bytes[0] === kinds.Page) return bytes
   return 2 * bytes.length < bytes.buffer.byteLength ? new Uint8Array(bytes) : bytes
 }

@@ -39,6 +39,9 @@ function messageBytesOf(bytes: Uint8Array, from: number): number | undefined {
   return next === undefined ? undefined : 1 + next
 }
 
+/** Whole frames in one array, or the pieces of one frame. */
+export type Frames = Uint8Array | ReadonlyArray<Uint8Array>
+
 /** A mutable buffer for the incomplete frame of one connection. */
 export class FrameCollector {
   /** The bytes of the next frame that have arrived so far. */
@@ -64,13 +67,26 @@ export class FrameCollector {
     return this.split(this.takeRest())
   }
 
+  /** Like `add`, but returns a frame that spans several chunks as a list of its pieces, without a copy. */
+  addUnjoined(chunk: Uint8Array): Array<Frames> {
+    const missingBytes = (this.neededBytes ?? Number.POSITIVE_INFINITY) - this.collectedBytes
+    if (chunk.length < missingBytes) return [this.add(chunk)]
+    const pieces = [...this.pieces, chunk.subarray(0, missingBytes)]
+    this.forget()
+    return [pieces, this.add(chunk.subarray(missingBytes))]
+  }
+
   /** Returns the bytes of the incomplete frame, and forgets them. */
   takeRest(): Uint8Array {
     const rest = this.collectedBytes === 0 ? none : this.join()
+    this.forget()
+    return rest
+  }
+
+  private forget(): void {
     this.pieces = []
     this.collectedBytes = 0
     this.neededBytes = undefined
-    return rest
   }
 
   private split(bytes: Uint8Array): Uint8Array {

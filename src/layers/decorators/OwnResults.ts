@@ -64,17 +64,15 @@ const replica = (service: Replica["Service"]): Replica["Service"] => ({
   read: (...query) => Effect.map(service.read(...query), ofAnswer)
 })
 
-const { copyOf } = UnpooledBytes
+const { copyOf, heapBytesMax } = UnpooledBytes
 
 /** A state machine without type checking may answer with something other than bytes. */
 const ofAnswer = (answer: Uint8Array): Uint8Array =>
   answer instanceof Uint8Array ? copyOf(answer) : answer
 
-/** V8 keeps arrays up to this size on its heap, where a copy costs less than a look at `buffer`. */
-const heapBytesMax = 64
 const rowOverheadBytesMax = Value.headerBytesMax + RowChecksum.overheadBytes
 
-/** Every read copies or decrypts its rows. So a value whose buffer holds only its row needs no copy. */
+/** Every get copies or decrypts its row. So a value whose buffer holds only its row needs no copy. */
 const hasOwnRow = (value: Uint8Array): boolean =>
   value.length > heapBytesMax &&
   Buffer.isBuffer(value) &&
@@ -90,34 +88,14 @@ export const ofPage = (page: RangePage): RangePage => ({
   ...(page.lost && { lost: page.lost.map(ofLost) })
 })
 
-/** Limits the memory that a program retains by keeping one value of a page. */
-const blockBytesMax = 64 * 1_024
-
-const isPooled = (value: Uint8Array): boolean => value.length > heapBytesMax && !hasOwnRow(value)
-
-/** Packs the copies of a page's values into blocks, because a buffer for each would halve the rate. */
+/** Copies every value, because the node may keep it for later ranges. */
 function ofEntries(entries: RangePage["entries"]): RangePage["entries"] {
-  let remainingBytes = entries.reduce(
-    (sum, { value }) => sum + (isPooled(value) ? value.length : 0),
-    0
-  )
-  let block = Buffer.alloc(0)
-  let usedBytes = 0
-  const pack = (value: Uint8Array): Uint8Array => {
-    if (usedBytes + value.length > block.length) {
-      block = Buffer.alloc(Math.max(value.length, Math.min(remainingBytes, blockBytesMax)))
-      usedBytes = 0
-    }
-    block.set(value, usedBytes)
-    usedBytes += value.length
-    remainingBytes -= value.length
-    return block.subarray(usedBytes - value.length, usedBytes)
-  }
-  return entries.map((entry) => ({
-    ...entry,
-    key: copyOf(entry.key),
-    value: remainingBytes > 0 && isPooled(entry.value) ? pack(entry.value) : ofRow(entry.value)
-  }))
+  const values = UnpooledBytes.allocateAll(entries.map(({ value }) => value.length))
+  return entries.map((entry, at) => {
+    const value = values[at]!
+    value.set(entry.value)
+    return { ...entry, key: copyOf(entry.key), value }
+  })
 }
 
 const ofLost = ({ after, before, key }: LostKeys): LostKeys => ({

@@ -1,5 +1,5 @@
 /**
- * The node's end of the direct path (`DirectMessage`), which serves frames of puts and gets (SPEC §9).
+ * The node's end of the direct path (`DirectMessage`), which serves puts, gets and ranges (SPEC §9).
  *
  * This module replaces only the transport. A frame passes the same middleware and the same handler as through
  * RPC, so the same rights, shares, budgets and forwarding apply. Each frame runs in a fiber of its own. A
@@ -20,6 +20,7 @@ import * as Socket from "effect/socket/Socket"
 import * as Tracer from "effect/Tracer"
 import { AuthMiddleware } from "../../domain/api/AccessApi.ts"
 import * as DirectMessage from "../../domain/api/DirectMessage.ts"
+import type { CallFailure } from "../../domain/api/KvFrame.ts"
 import type { FailureOf, PayloadOf, SuccessOf } from "../../domain/api/Operations.ts"
 import { SealogApi } from "../../domain/api/SealogApi.ts"
 import * as ClientChoice from "../../services/rpc/ClientChoice.ts"
@@ -85,8 +86,9 @@ export const make = Effect.gen(function* () {
   const openShortWay = isTraced ? undefined : yield* ShortGets.make
 
   const serve = <T extends Tag>(tag: T, id: number, payload: PayloadOf<T>, write: Write) => {
+    // While a slow reader holds up the write, only the encoded response stays in memory.
     const exchange = Effect.flatMap(Effect.exit(respond(tag, id, payload)), (exit) =>
-      Effect.andThen(write(encodeResponse(id, exit)), exit)
+      Effect.andThen(write(encodeResponse(id, exit)), Exit.asVoid(exit))
     )
     // As in RPC, a shutdown waits for the request, and its memory stays reserved, until the response is sent.
     const tracked = drain.count(ResponseBudget.answering(exchange))
@@ -105,22 +107,23 @@ export const make = Effect.gen(function* () {
       }),
       receiverWith: (context) => {
         const runFork = runForkWith(context)
-        const start = <T extends Tag>(tag: T, frame: PayloadOf<T> & { readonly id: number }) => {
-          const { id } = frame
-          const fiber = runFork(serve(tag, id, frame, write))
+        const start = <T extends Tag>(tag: T, id: number, payload: PayloadOf<T>) => {
+          const fiber = runFork(serve(tag, id, payload, write))
           fibers.set(id, fiber)
           fiber.addObserver(() => fibers.delete(id))
         }
-        const restart = (frame: ShortGets.Frame): void => start("KvGetAll", frame)
+        const restart = (frame: ShortGets.Frame): void => start("KvGetAll", frame.id, frame)
         const identity = Context.get(context, RequestCaller)
         shortGets = openShortWay?.({ identity, restart, tryWrite })
         return (message) => {
           switch (message._tag) {
             case "Writes":
             case "Gets":
+            case "Range":
               if (fibers.has(message.id) || shortGets?.has(message.id)) return false
-              if (message._tag === "Writes") start("KvWriteAll", message)
-              else if (!shortGets?.take(message)) start("KvGetAll", message)
+              if (message._tag === "Writes") start("KvWriteAll", message.id, message)
+              else if (message._tag === "Range") start("KvRange", message.id, message.query)
+              else if (!shortGets?.take(message)) start("KvGetAll", message.id, message)
               return true
             case "Cancellation":
               shortGets?.cancel(message.id)
@@ -155,12 +158,18 @@ function encodeResponse(id: number, exit: Exit.Exit<SuccessOf<Tag>, FailureOf<Ta
     return DirectMessage.encode({ _tag: "Defect", id, cause })
   }
   try {
-    if (Exit.isSuccess(exit)) return DirectMessage.encode({ _tag: "Answers", id, ...exit.value })
+    if (Exit.isSuccess(exit)) {
+      const { value } = exit
+      return DirectMessage.encode(
+        "answers" in value ? { _tag: "Answers", id, ...value } : { _tag: "Page", id, page: value }
+      )
+    }
     if (Cause.hasInterruptsOnly(exit.cause)) return encodeDefect("the node has stopped the request")
     const failure = Option.getOrUndefined(Cause.findErrorOption(exit.cause))
     return failure === undefined
       ? encodeDefect(Cause.squash(exit.cause))
-      : DirectMessage.encode({ _tag: "Refusal", id, failure })
+      : // The decoder of a range has checked its limits, so their errors cannot occur.
+        DirectMessage.encode({ _tag: "Refusal", id, failure: failure as CallFailure })
   } catch (defect) {
     return encodeDefect(defect)
   }

@@ -9,6 +9,7 @@ import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"
 import * as Socket from "effect/socket/Socket"
 import * as DirectMessage from "../../domain/api/DirectMessage.ts"
+import type { Frames } from "../../domain/api/FrameCollector.ts"
 
 /** Handles one direct message. Returns false if the message breaks the protocol. */
 export type Receive = (message: DirectMessage.DirectMessage) => boolean
@@ -24,7 +25,7 @@ export const malformed = (cause: string): Effect.Effect<never, Socket.SocketErro
  * is received only after the RPC messages before it have been pulled, so requests start in order of arrival.
  */
 export function pullOf(
-  pull: Effect.Effect<ReadonlyArray<Uint8Array | string>, Socket.SocketError>,
+  pull: Effect.Effect<ReadonlyArray<Frames | string>, Socket.SocketError>,
   receive: Receive
 ): Socket.Reader["pull"] {
   const splitter = new DirectMessage.Splitter()
@@ -34,7 +35,7 @@ export function pullOf(
     const part = parts.pop()
     if (part === undefined) return refill
     if (!part.isDirect) return Effect.succeed([part.bytes])
-    const message = DirectMessage.decode(part.bytes)
+    const message = DirectMessage.decode(part.bytes, part.rest)
     if (Result.isFailure(message)) return malformed(message.failure.message)
     if (!receive(message.success)) return malformed("a direct message was not expected")
     // Return to the runtime between messages, so that a flood of messages cannot block the thread.
@@ -43,7 +44,7 @@ export function pullOf(
   const pullRpc = Effect.suspend(next)
   const refill = Effect.flatMap(pull, (batches) => {
     // No socket of Sealog has an encoding, so none returns text.
-    parts = batches.flatMap((frames) => splitter.split(frames as Uint8Array)).reverse()
+    parts = batches.flatMap((frames) => splitter.split(frames as Frames)).reverse()
     return next()
   })
   return pullRpc

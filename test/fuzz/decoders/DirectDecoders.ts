@@ -2,13 +2,17 @@
 import * as DirectMessage from "../../../src/domain/api/DirectMessage.ts"
 import { FrameCollector } from "../../../src/domain/api/FrameCollector.ts"
 import { NotLeader } from "../../../src/domain/engine/Errors.ts"
+import type { Revision } from "../../../src/domain/Ids.ts"
 import * as Command from "../../../src/domain/kv/Command.ts"
+import * as Span from "../../../src/domain/kv/Span.ts"
 import { type Decoder, piecesOf } from "../Decoder.ts"
 import { codec } from "./Codec.ts"
 
 const key = Buffer.from("k")
 const command = { _tag: "Put", key, value: Buffer.alloc(130) } as const
 const write = { command, content: Command.encode(command), session: undefined }
+const revision = 2 as Revision
+const entry = { key, value: command.value, revision, createRevision: revision }
 
 const messages: ReadonlyArray<DirectMessage.DirectMessage> = [
   { _tag: "Writes", id: 1, writes: [write] },
@@ -19,7 +23,15 @@ const messages: ReadonlyArray<DirectMessage.DirectMessage> = [
   { _tag: "Refusal", id: 1, failure: new NotLeader({ leader: 2 }) },
   { _tag: "Defect", id: 1, cause: "a bug" },
   { _tag: "Changes", ids: [1, 2], frame: Buffer.of(1) },
-  { _tag: "Acknowledgement", ids: [2] }
+  { _tag: "Acknowledgement", ids: [2] },
+  { _tag: "Range", id: 3, query: { span: Span.all, limit: 1, stale: false } },
+  {
+    _tag: "Range",
+    id: 3,
+    query: { span: Span.only(key), limit: 9, stale: true, continuation: key, viewId: "v" }
+  },
+  { _tag: "Page", id: 3, page: { revision, entries: [entry], continuation: key } },
+  { _tag: "Page", id: 3, page: { revision, entries: [{ ...entry, lease: null, expiresAt: 1 }] } }
 ]
 const encoded = messages.map(DirectMessage.encode)
 
@@ -42,11 +54,11 @@ function partsOf(chunks: ReadonlyArray<Uint8Array>): Array<string> {
 export const decoders: ReadonlyArray<Decoder> = [
   codec({
     name: "direct-message",
-    modules: ["domain/api/DirectMessage.ts"],
+    modules: ["domain/api/DirectMessage.ts", "domain/api/RangeFrame.ts"],
     seeds: encoded.map((bytes) => new DirectMessage.Splitter().split(bytes)[0]!.bytes),
     refusals: ["Malformed"],
     // A failure has several JSON encodings.
-    decode: DirectMessage.decode
+    decode: (bytes) => DirectMessage.decode(bytes)
   }),
   {
     name: "direct-stream",

@@ -26,3 +26,15 @@ it.effect("frames use RPC with a node of release 1.13.0, which rejects a slow di
     expect(yield* direct.over(plain).KvWriteAll({ writes: [] })).toBe(response)
   })
 )
+
+it.effect("a range uses RPC with a node of release 2.0.0, which would close the connection", () =>
+  Effect.gen(function* () {
+    const response = { answers: [], protocol: 1 }
+    const answer = () => Effect.succeed(response)
+    const plain = { KvGetAll: answer, KvRange: answer } as never
+    const direct = new DirectClient(() => expect.unreachable("a direct message was sent"))
+    yield* direct.probe(plain)
+    const query = { span: KvSpan.all, limit: 1, stale: false }
+    expect(yield* direct.over(plain).KvRange(query)).toBe(response)
+  })
+)
