@@ -72,7 +72,7 @@ const make = Effect.gen(function* () {
   })
 
   const check = Effect.gen(function* () {
-    const wasConfirmed = yield* confirmed
+    const wasConfirmed = yield* confirmed()
     const { members: listed } = applied
     const scans = yield* Survey.runWithoutTimeLimit(listed.byId, ([id]) =>
       calls.ask(id, (member) => member.CheckScan())
@@ -115,7 +115,7 @@ const make = Effect.gen(function* () {
     yield* scanSlowly
     if (engine.status().role !== "Leader") return
     // A sole member has no list to confirm, and an idle node must not query the database of its log.
-    if (applied.members.byId.size > 1 && !(yield* confirmed)) return
+    if (applied.members.byId.size > 1 && !(yield* confirmed())) return
     yield* compare(applied.members, true, { afterPage: () => Effect.sleep(restMillis) })
   }).pipe(
     Effect.catchTag("NodeStopped", () => Effect.void),

@@ -1,7 +1,9 @@
 /** The client through which procedures send requests. Both the command line and the library use it. */
 
 import * as Effect from "effect/Effect"
+import * as RpcClient from "effect/rpc/RpcClient"
 import * as Stream from "effect/Stream"
+import { patienceHeader } from "../../domain/api/AdminApi.ts"
 import * as FailureMeaning from "../../domain/api/FailureMeaning.ts"
 import { NotLeader } from "../../domain/engine/Errors.ts"
 import type { JobCondition } from "../../services/engine/AppliedState.ts"
@@ -49,7 +51,8 @@ export const latestEncryptionStatus = (client: Client) =>
   untilKnown(
     client,
     Effect.gen(function* () {
-      if (!(yield* client.call("CatchUp")).isConfirmed)
+      const patience = { [patienceHeader]: `${client.deadlineMillis ?? Number.POSITIVE_INFINITY}` }
+      if (!(yield* RpcClient.withHeaders(client.call("CatchUp"), patience)).isConfirmed)
         return yield* new NotLeader({ leader: undefined })
       return yield* client.encryptionStatus
     })

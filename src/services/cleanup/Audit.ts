@@ -17,9 +17,9 @@ export class Audit extends Context.Service<
     /**
      * Waits until this node has applied everything that was committed before the call, and returns true.
      * Returns false if no leader confirms the commit index within `NodeConfig.surveyTimeoutMillis`.
+     *
+     * Disks can be slow, so the call waits `patienceMillis` longer while a leader is known, but at most 30 s.
      */
-    readonly confirmed: Effect.Effect<boolean>
-    /** Like `confirmed`, but waits up to 30 s longer while a leader is known, because disks can be slow. */
-    readonly confirmedPatiently: Effect.Effect<boolean>
+    readonly confirmed: (patienceMillis?: number) => Effect.Effect<boolean>
   }
 >()("sealog/Audit") {}

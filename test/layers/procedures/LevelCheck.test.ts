@@ -9,7 +9,7 @@ import type { Client } from "../../../src/layers/procedures/ProcedureClient.ts"
 import { inTime } from "../../support/FrontedCluster.ts"
 import { kek } from "../../support/MemoryNode.ts"
 import { stopAt } from "../operations/Program.ts"
-import { upgradedCluster, withClient } from "./UpgradedCluster.ts"
+import { besideSlowDisk, upgradedCluster, withClient } from "./UpgradedCluster.ts"
 
 const older = { level: Level.automatic }
 const current = { ...older, newestLevel: Level.newest }
@@ -100,13 +100,21 @@ describe("the raise", () => {
 
 describe("the encryption of a store of level 12, through a member that lags behind,", () => {
   /** Runs the first step, which holds the raise, and returns the members' levels. */
-  const levelsAfter = (beginSealed: boolean, lagging: (client: Client) => Client) =>
+  const levelsAfter = (
+    beginSealed: boolean,
+    lagging: (client: Client) => Client,
+    commitMillis = 0
+  ) =>
     Effect.gen(function* () {
-      const { follower, statuses } = yield* upgradedCluster(beginSealed)
+      const { cluster, follower, followerName, leader, statuses } =
+        yield* upgradedCluster(beginSealed)
       const firstStep = withClient((client) =>
         stopAt(EncryptEverything.makeForProgram(lagging(client)), "StepDone")
       )
-      yield* Effect.andThen(Effect.provide(firstStep, follower), Effect.sleep("2 seconds"))
+      yield* besideSlowDisk(
+        { disk: cluster.disk(followerName), commitMillis, leader },
+        Effect.provide(firstStep, follower)
+      )
       return statuses().map(({ level }) => level)
     }).pipe(Effect.scoped, Effect.provide([kek(), Logger.layer([])]), (test) =>
       inTime(test, 200_000)
@@ -135,12 +143,11 @@ describe("the encryption of a store of level 12, through a member that lags behi
     })
   )
 
-  it.effect("raises a plaintext store, even if that member never catches up", () =>
-    Effect.gen(function* () {
-      const neverDone = Effect.succeed({ isConfirmed: false })
-      expect(yield* levelsAfter(false, (client) => withCatchUp(client, neverDone))).toEqual([
-        13, 13, 13
-      ])
-    })
+  it.effect(
+    "raises a plaintext store, even if that member's commits take longer than a survey",
+    () =>
+      Effect.gen(function* () {
+        expect(yield* levelsAfter(false, (client) => client, 3_000)).toEqual([13, 13, 13])
+      })
   )
 })

@@ -19,7 +19,7 @@ import * as RollingScrub from "../../../src/layers/procedures/RollingScrub.ts"
 import { inTime } from "../../support/FrontedCluster.ts"
 import { kek } from "../../support/MemoryNode.ts"
 import { rewriteInSteps } from "../../support/NodeCalls.ts"
-import { besideOlder, upgradedCluster, withClient } from "./UpgradedCluster.ts"
+import { besideOlder, besideSlowDisk, upgradedCluster, withClient } from "./UpgradedCluster.ts"
 
 const ignore = () => Effect.void
 const rotate = runProcedure(NodeProcedures.rotateDek({ purpose: "storage" }))
@@ -113,6 +113,13 @@ describe("a rewrite in a cluster of level 12", () => {
         nodeName: followerName
       })
     }).pipe(Effect.provide(leader))
+  })
+
+  test("ends through a member whose commits take longer than a survey", function* () {
+    const { cluster, follower, followerName, leader } = yield* upgradedCluster(true)
+    const { keyId } = yield* Effect.provide(rotate, leader)
+    const slow = { disk: cluster.disk(followerName), commitMillis: 3_000, leader }
+    expect(yield* besideSlowDisk(slow, Effect.provide(rewrite, follower))).toMatchObject({ keyId })
   })
 
   test("repeats if the key is rotated during the copies", function* () {

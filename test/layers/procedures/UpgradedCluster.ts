@@ -48,6 +48,25 @@ export const upgradedCluster = Effect.fnUntraced(function* (
   }
 })
 
+/** Runs `work` while the leader writes, and each commit to one member's log takes `commitMillis`. */
+export const besideSlowDisk = Effect.fnUntraced(function* <A, E>(
+  slow: {
+    readonly disk: { logWriteMillis: number }
+    readonly commitMillis: number
+    readonly leader: Effect.Success<ReturnType<typeof upgradedCluster>>["leader"]
+  },
+  work: Effect.Effect<A, E>
+) {
+  slow.disk.logWriteMillis = slow.commitMillis
+  const write = Effect.andThen(Effect.ignore(Kv.put("b", "2")), Effect.sleep(200))
+  const writer = Effect.provide(Effect.forever(write), slow.leader)
+  const exit = yield* Effect.exit(Effect.timeout(Effect.raceFirst(work, writer), "150 seconds"))
+  // A node cannot stop during a write.
+  slow.disk.logWriteMillis = 0
+  yield* Effect.sleep(slow.commitMillis + 2_000)
+  return yield* exit
+})
+
 /** Makes one member look like release 2.0.0, whose status has no `newestLevel`. */
 export const besideOlder = (client: Client, nodeName: NodeName): Client => ({
   ...client,
