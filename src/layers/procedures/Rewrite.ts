@@ -139,11 +139,9 @@ export const run = Effect.fnUntraced(function* (
       return resultOf(result, true)
     if (round === roundsMax) return yield* new RewriteIncomplete({ nodeNames: [] })
     if (earlier === undefined) {
-      const warnings = yield* LevelCheck.check(client)
-      yield* requireRoom(client, status, report)
-      yield* warn(warnings)
+      yield* warn(yield* check(client, status, report))
       yield* LevelCheck.raise(client)
-    } else if (earlier.isByCopy === true) yield* requireRoomToResume(client)
+    } else if (earlier.isByCopy === true) yield* requireRoom(client, earlier)
     result = earlier === undefined ? yield* order(client) : earlierResultOf(earlier)
     yield* requireUndamaged(client)
     // A store that began encrypted has nothing to copy. A rewrite of 2.0.0 left old rows in free pages.
@@ -159,25 +157,30 @@ const underActiveKey = ({ keys, rewrite }: EncryptionStatus): RewriteStatus | un
     ? rewrite
     : undefined
 
-/** A plan needs every member, and room for a copy. Plaintext grows, so it is measured too. */
-const requireRoom = Effect.fnUntraced(function* (
+/**
+ * Fails if a new rewrite could not end: a member is silent or too old, or lacks room. Otherwise returns the
+ * warning before the level rises.
+ */
+export const check = Effect.fnUntraced(function* (
   client: Client,
   { cutoverIndex }: EncryptionStatus,
   report: Procedure.Report<Event>
 ) {
+  const warnings = yield* LevelCheck.check(client)
   const plan = cutoverIndex === 0 ? { again: true, through: 0 as LogIndex } : { again: true }
   yield* RollingScrub.fetchPlan(client, plan, report)
-  yield* RoomCheck.requireEnough(yield* RoomCheck.measure(client), () => false)
+  yield* requireRoom(client)
+  return warnings
 })
 
-/** Members that have copied need no more room. */
-const requireRoomToResume = Effect.fnUntraced(function* (client: Client) {
-  const left = (yield* untilKnown(client, client.encryptionSurvey))
-    .filter(({ status }) => status?.rewrite?.endedIndex === 0)
+/** Plaintext grows, so it is measured. Members that have copied for `resumed` need no more room. */
+const requireRoom = Effect.fnUntraced(function* (client: Client, resumed?: RewriteStatus) {
+  const open = (yield* untilKnown(client, client.encryptionSurvey))
+    .filter(({ status }) => resumed === undefined || status?.rewrite?.endedIndex === 0)
     .map(({ nodeName }) => nodeName)
-  if (left.length === 0) return
+  if (open.length === 0) return
   const room = yield* RoomCheck.measure(client)
-  const members = room.members.filter(({ nodeName }) => left.includes(nodeName))
+  const members = room.members.filter(({ nodeName }) => open.includes(nodeName))
   yield* RoomCheck.requireEnough({ ...room, members }, () => false)
 })
 

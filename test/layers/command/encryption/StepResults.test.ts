@@ -34,12 +34,16 @@ it.live("`enable-raft-envelope` begins phase 2, but not with `--dry-run`", () =>
   })
 )
 
-it.live("`rewrite` waits for the end and names the key", () =>
+it.live("`rewrite` reports each member, waits for the end and names the key", () =>
   Effect.gen(function* () {
-    const { storageKeyId, succeed } = yield* nodeAfter(...cutover)
+    const { run, storageKeyId, succeed } = yield* nodeAfter(...cutover)
     for (const _ of ["plaintext", "an old key"]) {
       const ended = new RegExp(`ended at index [1-9]\\d*: .* under key ${yield* storageKeyId},`)
-      expect(yield* succeed("rewrite")).toMatch(ended)
+      expect(yield* run("rewrite")).toMatchObject({
+        code: 0,
+        stdout: expect.stringMatching(ended),
+        stderr: expect.stringMatching(/^n1: scrubbing its files.*^n1: done in \d+ ms$/ms)
+      })
       yield* succeed("rotate-dek --purpose storage")
     }
   })
