@@ -108,6 +108,7 @@ const sampleEncryption = Effect.fnUntraced(function* ({ ask, run }: Samples) {
   yield* ask("Rewrite", "encryption rewrite")
   yield* ask("Scrub", "encryption scrub --again")
   yield* ask("RetireDek", `encryption retire-dek ${replacedKeyId}`)
+  yield* ask("Rotate", "encryption rotate --yes")
   yield* run("KekGenerate", "kek generate --out $/other-kek")
   yield* ask("SlotAdd", "encryption slot add other --kek-file $/other-kek")
   yield* ask("SlotAddRecovery", "encryption slot add paper --recovery")

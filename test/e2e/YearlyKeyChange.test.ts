@@ -1,5 +1,5 @@
 /**
- * SPEC §18, §21: follows the yearly change of the data keys in docs/operate/data-keys.md while a client
+ * SPEC §18, §21: changes the data keys and the fingerprint step by step while a client
  * writes and a scraper reads the metrics of every node. Neither is ever refused.
  */
 

@@ -79,6 +79,8 @@ const payloads: { readonly [T in Tag]: PayloadOf<T> } = {
   RetireDek: { keyId: 1 as never },
   Rewrite: undefined,
   RewriteByCopy: undefined,
+  RotationBegin: { previousIndex: 1 as never },
+  RotationFinish: { begunIndex: 1 as never },
   SlotAdd: { slot: { name: "a" as never, kind: "node", publicKey: hex(64) } },
   SlotsRemove: { names: [] },
   ScrubReadiness: undefined,

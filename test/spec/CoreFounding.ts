@@ -124,6 +124,7 @@ function initialState(): ReplicatedState {
   return new ReplicatedState({
     groupId,
     keyDates: undefined,
+    rotation: undefined,
     purge: undefined,
     sidecar: {
       clusterId,

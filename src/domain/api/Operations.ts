@@ -239,6 +239,8 @@ export const operations = {
     repeat: "ifNotProposed",
     holds: { audits: 1 }
   },
+  RotationBegin: { ...administration, takes: "proposal" },
+  RotationFinish: { ...irreversible, takes: "audit", holds: { audits: 1 } },
   Rewrite: adminQuestion,
   RewriteByCopy: irreversible,
   SlotAdd: administration,

@@ -7,6 +7,7 @@
 import * as Result from "effect/Result"
 import type { Command } from "../encryption/Command.ts"
 import type { KeyLookup } from "../encryption/Envelope.ts"
+import * as FullRotation from "../encryption/FullRotation.ts"
 import * as Registration from "../encryption/Registration.ts"
 import * as SidecarState from "../encryption/SidecarState.ts"
 import * as WriterRegistry from "../encryption/WriterRegistry.ts"
@@ -75,6 +76,17 @@ export function changeAccess(
     : Members.accessed(state.members, command, clusterKeyIdOf(state.members, state.sidecar))
   state.members = members
   return { _tag: "Access", outcome }
+}
+
+export function changeRotation(
+  command: FullRotation.Command,
+  { index }: Entry,
+  state: ReplicatedState
+): AppliedOutcome {
+  const before = state.rotation
+  if (state.members.level >= Level.fullRotation)
+    state.rotation = FullRotation.apply(before, command, index)
+  return { _tag: "Encryption", outcome: { _tag: state.rotation === before ? "Stale" : "Applied" } }
 }
 
 /** Applies an encryption command. Throws `NeedsKeys` if it adds data keys that are not unwrapped yet. */

@@ -10,6 +10,7 @@ import { RecordCorrupted } from "../bytes/Errors.ts"
 import * as Record from "../bytes/Record.ts"
 import type { KeyPurpose } from "../encryption/DataKey.ts"
 import { type SidecarInconsistent, SidecarOfAnotherCommit } from "../encryption/Errors.ts"
+import * as FullRotation from "../encryption/FullRotation.ts"
 import * as KeyDates from "../encryption/KeyDates.ts"
 import * as SidecarRecord from "../encryption/SidecarRecord.ts"
 import * as SidecarState from "../encryption/SidecarState.ts"
@@ -46,6 +47,8 @@ export class ReplicatedState {
   keyDates: KeyDates.KeyDates | undefined
   /** The progress of the latest purge, or `undefined` if no purge was ever begun. */
   purge: PurgeRecord.Purge | undefined
+  /** The progress of the latest full rotation, or `undefined` if none was ever begun. */
+  rotation: FullRotation.FullRotation | undefined
   /** The checksum of the sidecar record that was last saved or loaded. The initial value is 0. */
   sidecarChecksum: number
 
@@ -62,6 +65,7 @@ export class ReplicatedState {
       | "sidecarChecksum"
       | "purge"
       | "resealing"
+      | "rotation"
       | "seals"
     >
   ) {
@@ -75,6 +79,7 @@ export class ReplicatedState {
     this.seals = fields.seals
     this.keyDates = fields.keyDates
     this.purge = fields.purge
+    this.rotation = fields.rotation
     this.sidecarChecksum = fields.sidecarChecksum
   }
 
@@ -141,6 +146,9 @@ export class ReplicatedState {
     if (this.purge !== undefined && this.purge !== before?.purge) {
       transaction.put("sidecar", PurgeRecord.key, PurgeRecord.encode(groupId, this.purge))
     }
+    if (this.rotation !== undefined && this.rotation !== before?.rotation) {
+      transaction.put("sidecar", FullRotation.key, FullRotation.encode(groupId, this.rotation))
+    }
     const previousWriters = before?.registry ?? WriterRegistry.empty
     if (registry !== previousWriters) {
       for (const { key, value } of WriterRecord.changed(groupId, previousWriters, registry)) {
@@ -172,6 +180,7 @@ export const initial = (options: {
     seals: undefined,
     keyDates: undefined,
     purge: undefined,
+    rotation: undefined,
     sidecarChecksum: 0
   })
 
@@ -262,7 +271,8 @@ export function load(
         seals: yield* optional(SealsRecord),
         history: yield* optional(HistoryRecord),
         keyDates: yield* optional(KeyDates),
-        purge: yield* optional(PurgeRecord)
+        purge: yield* optional(PurgeRecord),
+        rotation: yield* optional(FullRotation)
       }
       // An optional record with a damaged key looks absent, so every stored row must have been loaded.
       const loadedCount = [head, ...Object.values(records)].filter(Boolean).length

@@ -9,11 +9,13 @@
  */
 import * as Result from "effect/Result"
 import * as ReplicatedState from "../apply/ReplicatedState.ts"
+import * as FullRotation from "../encryption/FullRotation.ts"
 import type { WrappedKey } from "../encryption/SidecarState.ts"
 import * as WriterRegistry from "../encryption/WriterRegistry.ts"
 import type { ClusterId, GroupId, KeyId, LogIndex, MemberId, Revision } from "../Ids.ts"
 import { invariant } from "../Invariant.ts"
 import * as FirstRevision from "../kv/FirstRevision.ts"
+import * as Level from "../level/Level.ts"
 import type { Member } from "../members/Member.ts"
 import * as Members from "../members/Members.ts"
 import * as Membership from "../raft/Membership.ts"
@@ -110,6 +112,11 @@ export function begun(
   state.seals = { storage: 0, raft: 0 }
   // No leader takes the remaining steps of a rewrite below level 13.
   if (old.resealing?.endedIndex === 0) state.resealing = undefined
+  // The old cluster's newest keys are old now too. A salvage can lower the level, which then has no record.
+  state.rotation =
+    newLevel < Level.fullRotation
+      ? undefined
+      : FullRotation.restarted(old.rotation, old.applied.index)
   // The watch history starts empty. This forces watchers of the old cluster to read the store again.
   const since = (state.applied.revision + 1) as Revision
   state.history = old.history && { ...old.history, oldest: since, since, bytes: 0 }

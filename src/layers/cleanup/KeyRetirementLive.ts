@@ -5,30 +5,33 @@
  * The cluster key, which identifies the cluster to clients, is derived from a data key. That data key cannot
  * be retired while a client still uses the cluster key. There is one exception: once the cluster has switched
  * to a new cluster key, the caller can force the retirement with `locksOutClients`. Clients that still use
- * the old cluster key then lose access.
+ * the old cluster key then lose access. A full rotation keeps these keys instead.
  * Proof: `test/e2e/RetireDek.test.ts`, `test/layers/administration/AccessAdmin.test.ts`.
  */
 
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
+import type { SuccessOf } from "../../domain/api/Operations.ts"
+import { CapabilityCheckFailed } from "../../domain/capability/Errors.ts"
 import * as Command from "../../domain/encryption/Command.ts"
 import { DekNeeded, type DekPlace, DekUnknown } from "../../domain/encryption/Errors.ts"
+import * as FullRotation from "../../domain/encryption/FullRotation.ts"
 import * as SidecarState from "../../domain/encryption/SidecarState.ts"
 import * as UsedClusterKeys from "../../domain/grants/UsedClusterKeys.ts"
-import type { KeyId, Term } from "../../domain/Ids.ts"
+import type { KeyId, LogIndex, Term } from "../../domain/Ids.ts"
 import { invariant } from "../../domain/Invariant.ts"
 import * as Level from "../../domain/level/Level.ts"
 import * as ClusterKeyId from "../../domain/members/ClusterKeyId.ts"
 import { isLeftToCopies } from "../../domain/state/RewriteRecord.ts"
 import { KeyRetirement, type RetireOptions } from "../../services/cleanup/KeyRetirement.ts"
 import { AppliedState } from "../../services/engine/AppliedState.ts"
-import { LogCompaction } from "../../services/engine/LogCompaction.ts"
+import { compactAll, type LogCompaction } from "../../services/engine/LogCompaction.ts"
 import { RaftEngine } from "../../services/engine/RaftEngine.ts"
 import { Sidecar } from "../../services/engine/Sidecar.ts"
 import { Coordinator } from "../../services/requests/Coordinator.ts"
 import { RaftLogStore } from "../../services/storage/RaftLogStore.ts"
-import { StateStore } from "../../services/storage/StateStore.ts"
+import type { StateStore } from "../../services/storage/StateStore.ts"
 import * as LeadingTerm from "../administration/LeadingTerm.ts"
 
 const make = Effect.gen(function* () {
@@ -38,15 +41,14 @@ const make = Effect.gen(function* () {
   const leading = yield* LeadingTerm.make
   const log = yield* RaftLogStore
   const { betweenRounds } = yield* RaftEngine
-  const { forget } = yield* LogCompaction
-  const { flush } = yield* StateStore
+  const context = yield* Effect.context<Effect.Services<typeof compactAll>>()
   /**
    * Another process may keep a cache of a database's log that it has not copied since the rewrite. It cannot
    * use that cache once the entries after it are gone. A failed write stops the node.
    */
   const outdateCaches = Effect.suspend(() =>
     isLeftToCopies(applied.resealing) && log.compactsAnew?.() === true
-      ? Effect.catch(Effect.andThen(flush, forget(applied.position.index)), (failure) =>
+      ? Effect.catch(Effect.provideContext(compactAll, context), (failure) =>
           betweenRounds(Effect.fail(failure))
         )
       : Effect.void
@@ -94,6 +96,14 @@ const make = Effect.gen(function* () {
     }
     return places
   })
+  const remove = Effect.fnUntraced(function* (keyId: KeyId, term: Term) {
+    const outcome = yield* coordinator.administer(Command.encode({ _tag: "Retire", keyId }), {
+      term
+    })
+    invariant(outcome._tag !== "KeyActive", "a key that was replaced is never active again")
+  })
+  const record = (command: FullRotation.Command, term: Term) =>
+    coordinator.administer(FullRotation.encodeCommand(command), { term })
   return KeyRetirement.of({
     requireReplaced: (keyId) => Effect.asVoid(requireReplaced(keyId)),
     retire: Effect.fnUntraced(function* (keyId, options = {}) {
@@ -102,10 +112,28 @@ const make = Effect.gen(function* () {
       const places = yield* placesOf(keyId, options)
       if (places.length > 0) return yield* new DekNeeded({ keyId, places })
       if (SidecarState.keyOf(sidecar.state(), keyId)?.purpose === "storage") yield* outdateCaches
-      const outcome = yield* coordinator.administer(Command.encode({ _tag: "Retire", keyId }), {
-        term
-      })
-      invariant(outcome._tag !== "KeyActive", "a key that was replaced is never active again")
+      yield* remove(keyId, term)
+    }),
+    beginRotation: Effect.fnUntraced(function* (previousIndex) {
+      const term = yield* leading
+      const { level } = applied.members
+      if (level < Level.fullRotation) return yield* new CapabilityCheckFailed({ nodes: [], level })
+      yield* record({ _tag: "BeginRotation", begunIndex: previousIndex }, term)
+      return { begunIndex: applied.rotation?.begunIndex ?? (0 as LogIndex) }
+    }),
+    finishRotation: Effect.fnUntraced(function* (begunIndex) {
+      const term = yield* leading
+      const isDue = begunIndex > (applied.rotation?.finishedIndex ?? begunIndex)
+      if (isDue) yield* outdateCaches
+      const keptKeys: Array<SuccessOf<"RotationFinish">["keptKeys"][number]> = []
+      for (const { id: keyId } of FullRotation.oldKeysOf(sidecar.state().keys, begunIndex)) {
+        const clients = (yield* placesOf(keyId, {})).flatMap((place) => place.clients ?? [])
+        if (isClusterKey(keyId)) keptKeys.push({ keyId })
+        else if (clients.length > 0) keptKeys.push({ keyId, clients })
+        else yield* remove(keyId, term)
+      }
+      if (isDue) yield* record({ _tag: "FinishRotation", begunIndex }, term)
+      return { keptKeys }
     })
   })
 })

@@ -21,6 +21,7 @@ export const lines: Readonly<Record<string, string>> = {
   "encryption enable": `only a step that was shown as started can go on, so plaintext may be left. ${repeat}, without --backup if the backup was saved`,
   "encryption retire-dek": `the cluster may still retire the key, or keep it. To find out, run \`sealog encryption status\`. ${repeat}`,
   "encryption rewrite": `some members may not have sealed their values yet. ${repeat}`,
+  "encryption rotate": `the old data keys may still encrypt data; \`sealog status\` shows whether the rotation is unfinished. ${repeat}`,
   "encryption rotate-kek": kekRemoval,
   "encryption scrub": `${oldFiles}, so plaintext may be left. ${repeat}`,
   "encryption slot remove": kekRemoval,

@@ -10,7 +10,7 @@ import type { GroupId } from "../../domain/Ids.ts"
 import * as Compaction from "../../domain/log/Compaction.ts"
 import { isInDatabase, SharedLead } from "../../services/database-log/SharedLead.ts"
 import { AppliedState } from "../../services/engine/AppliedState.ts"
-import { LogCompaction } from "../../services/engine/LogCompaction.ts"
+import { compactAll, LogCompaction } from "../../services/engine/LogCompaction.ts"
 import { RaftEngine } from "../../services/engine/RaftEngine.ts"
 import { NodeConfig, type NodeSettingsInput } from "../../services/node/NodeConfig.ts"
 import { RaftLogStore } from "../../services/storage/RaftLogStore.ts"
@@ -92,7 +92,7 @@ export const catchUp = Effect.fnUntraced(function* (options: Options) {
   yield* (yield* StateStore).flush
   // Save first: damage would halt the node in a requested compaction, but a damaged state must still open.
   yield* saveSnapshot(options.groupId).pipe(
-    Effect.andThen(Scrub.compactAll),
+    Effect.andThen(compactAll),
     Effect.catchTag("StateDamaged", () => Effect.void)
   )
 })

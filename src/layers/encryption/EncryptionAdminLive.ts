@@ -166,10 +166,16 @@ const makeStatus = Effect.fnUntraced(function* (sealing: KeySealing | undefined)
         const sealCount = isActive ? applied.seals?.[purpose] : undefined
         const ageEntries = position.index - createdIndex
         const isExposed = slots.isExposed(wrapped)
+        const isFingerprintOnly = createdIndex < (applied.rotation?.finishedIndex ?? 0) || undefined
         const row = { id, purpose, isActive, createdIndex, ageEntries }
         return {
           ...row,
-          ...definedFields({ sealCount, isExposed, createdMillis: applied.keyDates?.get(id) })
+          ...definedFields({
+            sealCount,
+            isExposed,
+            isFingerprintOnly,
+            createdMillis: applied.keyDates?.get(id)
+          })
         }
       }),
       storageEnvelopeIndex: state.storageEnvelopeIndex,
@@ -183,6 +189,7 @@ const makeStatus = Effect.fnUntraced(function* (sealing: KeySealing | undefined)
         registeredEpoch: row?.lastEpoch,
         lastCutover: lastCutoverOf(cutover.timings()),
         ...stored(),
+        rotation: applied.rotation,
         kek: slots.status(),
         fingerprint: fingerprint()
       })

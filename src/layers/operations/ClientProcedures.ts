@@ -26,6 +26,7 @@ import * as InputFile from "./InputFile.ts"
 import * as KvImport from "./KvImport.ts"
 import * as Purge from "./Purge.ts"
 import * as ReplaceMember from "./ReplaceMember.ts"
+import * as RotateDataKeys from "./RotateDataKeys.ts"
 
 /**
  * Encrypts a running cluster, and then audits every member for plaintext, like
@@ -61,6 +62,18 @@ export const changeKek = (
       )
     )
   )
+
+/**
+ * Replaces both data keys, encrypts all data again, and deletes the old keys, like
+ * `sealog encryption rotate --yes`. Access files keep working. A run resumes an interrupted rotation, and
+ * otherwise begins a new one.
+ */
+export const rotateDataKeys: Procedure<
+  RotateDataKeys.Result,
+  RotateDataKeys.Event,
+  RotateDataKeys.Failure,
+  ClientTransport
+> = inProgram(RotateDataKeys.make)
 
 /**
  * Replaces the files of every member to return unused disk space, like `sealog compact`. You can interrupt

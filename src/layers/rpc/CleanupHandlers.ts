@@ -38,6 +38,10 @@ export const layer = CleanupApi.toLayer(
       MemberAudit: (_, request) => serve(request, untilStopped(localAudit.read)),
       RetireDek: ({ keyId, ...options }, request) =>
         serve(request, retirement.retire(keyId, options)),
+      RotationBegin: ({ previousIndex }, request) =>
+        serve(request, retirement.beginRotation(previousIndex)),
+      RotationFinish: ({ begunIndex }, request) =>
+        serve(request, retirement.finishRotation(begunIndex)),
       ClusterAudit: (_, request) => serve(request, untilStopped(auditSurvey.read)),
 
       PurgeBegin: ({ dueMillis, graceMillis }, request) =>

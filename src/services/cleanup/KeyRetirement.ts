@@ -1,14 +1,16 @@
 /**
- * Retires a data key that is no longer needed (SPEC §18).
+ * Retires a data key that is no longer needed, or the old keys of a full rotation (SPEC §18).
  *
  * Proof: `test/layers/front/KeyRetirementFront.test.ts`,
  * `test/layers/command/encryption/StepResults.test.ts`, `test/e2e/RetireDek.test.ts`.
  */
 import * as Context from "effect/Context"
 import type * as Effect from "effect/Effect"
+import type { SuccessOf } from "../../domain/api/Operations.ts"
+import type { CapabilityCheckFailed } from "../../domain/capability/Errors.ts"
 import type { DekNeeded, DekUnknown } from "../../domain/encryption/Errors.ts"
 import type { LeaderLost } from "../../domain/engine/Errors.ts"
-import type { KeyId } from "../../domain/Ids.ts"
+import type { KeyId, LogIndex } from "../../domain/Ids.ts"
 import type { ProposeFailure } from "../requests/Coordinator.ts"
 
 export type RetireFailure = DekNeeded | DekUnknown | LeaderLost | ProposeFailure
@@ -36,5 +38,19 @@ export class KeyRetirement extends Context.Service<
      * service.
      */
     readonly retire: (keyId: KeyId, options?: RetireOptions) => Effect.Effect<void, RetireFailure>
+    /** Begins a full rotation, unless another one has followed `previousIndex`. Returns the latest one. */
+    readonly beginRotation: (
+      previousIndex: LogIndex
+    ) => Effect.Effect<
+      SuccessOf<"RotationBegin">,
+      CapabilityCheckFailed | LeaderLost | ProposeFailure
+    >
+    /**
+     * Retires the old keys of a full rotation, except those of fingerprints that are in use, and records its
+     * end. As with `retire`, only `KeyRetirementFront` checks that these keys encrypt nothing.
+     */
+    readonly finishRotation: (
+      begunIndex: LogIndex
+    ) => Effect.Effect<SuccessOf<"RotationFinish">, Exclude<RetireFailure, DekUnknown>>
   }
 >()("sealog/KeyRetirement") {}

@@ -29,6 +29,7 @@ export class AppliedState extends Context.Service<
     | "rehearsePurge"
     | "resealing"
     | "revision"
+    | "rotation"
     | "seals"
     | "session"
     | "tryApply"

@@ -5,12 +5,14 @@
  * would survive a crash. Proof: `test/layers/engine/LogCompaction.test.ts`.
  */
 import * as Context from "effect/Context"
-import type * as Effect from "effect/Effect"
+import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
 import type { RecordCorrupted } from "../../domain/bytes/Errors.ts"
 import type { LogIndex } from "../../domain/Ids.ts"
 import type { LogWriteFailure } from "../../domain/log/Errors.ts"
 import type { StateWriteFailure } from "../../domain/state/Errors.ts"
+import { StateStore } from "../storage/StateStore.ts"
+import { AppliedState } from "./AppliedState.ts"
 
 export class LogCompaction extends Context.Service<
   LogCompaction,
@@ -36,3 +38,10 @@ export class LogCompaction extends Context.Service<
     readonly failed: Effect.Effect<never, LogWriteFailure | RecordCorrupted | StateWriteFailure>
   }
 >()("sealog/LogCompaction") {}
+
+/** Removes all applied entries. In a database, a new snapshot replaces them and the old snapshot. */
+export const compactAll = Effect.gen(function* () {
+  const { index } = (yield* AppliedState).position
+  yield* (yield* StateStore).flush
+  yield* (yield* LogCompaction).forget(index)
+})

@@ -55,7 +55,14 @@ const expected: Readonly<Record<Role, ReadonlyArray<string>>> = {
     ...["MemberClock", "MemberRemove", "MemberRoom", "MemberStanding", "NodeReport", "RetireDek"],
     ...["MemberExpire", "PurgeBegin", "PurgeFinish", "PurgeStatus"],
     ...["CheckHealth", "CheckPage", "CheckScan", "CheckVerdict", "ClusterCheck"],
-    ...["Rewrite", "RewriteByCopy", "RotateDek", "UpgradeToNewest"],
+    ...[
+      "Rewrite",
+      "RewriteByCopy",
+      "RotateDek",
+      "RotationBegin",
+      "RotationFinish",
+      "UpgradeToNewest"
+    ],
     ...["SlotAdd", "SlotsRemove", "SnapshotProve", "UpgradeFinish", "WatchLimit"],
     ...["EncryptionPreflight", "EncryptionRoom", "ScrubMember", "ScrubPlan", "ScrubReadiness"],
     // Only the embedder's state machine knows what these requests do.

@@ -59,6 +59,23 @@ it("a cluster restored from a snapshot keeps the old cluster's DEKs, applied ind
   expect(rows[0]?.table).toBe("applied")
 })
 
+it.each([
+  { level: Level.fullRotation, finishedIndex: 0, after: { begunIndex: 9, finishedIndex: 0 } },
+  { level: Level.fullRotation, finishedIndex: 5, after: { begunIndex: 5, finishedIndex: 5 } },
+  { level: Level.automatic, finishedIndex: 5, after: undefined }
+])(
+  "a restore restarts a running rotation, and keeps its record if the level allows (level $level, finished at $finishedIndex)",
+  ({ after, finishedIndex, level }) => {
+    const old = stateAt(9, 2)
+    old.members = { ...old.members, level }
+    old.rotation = { begunIndex: 5 as LogIndex, finishedIndex: finishedIndex as LogIndex }
+    const life = { clusterId: other, member, keys: undefined, level, keepsAccess: false, times }
+    const collected = new SnapshotState.SnapshotState()
+    for (const row of SnapshotState.rowsOf(SnapshotState.begun(old, life))) collected.add(row)
+    expect(Result.getOrThrow(collected.load(groupId))!.rotation).toEqual(after)
+  }
+)
+
 it.each([true, false])(
   "a restored cluster requires access files if the old cluster did, whether or not it keeps the old grants (keepsAccess: %s)",
   (keepsAccess) => {

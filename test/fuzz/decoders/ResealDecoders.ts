@@ -1,6 +1,7 @@
 /** The log commands and state records of the rewrite (SPEC §7, §8, §18). */
 
 import * as SealsRecord from "../../../src/domain/apply/SealsRecord.ts"
+import * as FullRotation from "../../../src/domain/encryption/FullRotation.ts"
 import * as RewriteCommand from "../../../src/domain/encryption/RewriteCommand.ts"
 import type { KeyId, LogIndex } from "../../../src/domain/Ids.ts"
 import * as RewriteRecord from "../../../src/domain/state/RewriteRecord.ts"
@@ -42,6 +43,25 @@ export const decoders: ReadonlyArray<Decoder> = [
     refusals: corrupted,
     decode: (record) => RewriteRecord.decode(groupId, record),
     encode: (value) => RewriteRecord.encode(groupId, value)
+  }),
+  codec({
+    name: "rotation-command",
+    modules: ["domain/encryption/FullRotation.ts"],
+    seeds: (["BeginRotation", "FinishRotation"] as const).map((_tag) =>
+      FullRotation.encodeCommand({ _tag, begunIndex: 70 as never })
+    ),
+    refusals: ["Malformed", "UnknownOpcode"],
+    decode: FullRotation.decodeCommand,
+    encode: FullRotation.encodeCommand
+  }),
+  codec({
+    name: "rotation",
+    modules: ["domain/encryption/FullRotation.ts"],
+    seeds: [bodyOf(FullRotation.encode(groupId, { begunIndex: 70, finishedIndex: 9 } as never))],
+    seal: sealedAs("sidecar/rotation"),
+    refusals: corrupted,
+    decode: (record) => FullRotation.decode(groupId, record),
+    encode: (value) => FullRotation.encode(groupId, value)
   }),
   codec({
     name: "seals",

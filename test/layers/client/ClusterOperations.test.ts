@@ -33,7 +33,9 @@ describe("a client's `ClusterOperations` service", () => {
           ...["MemberClock", "MemberExpire", "MemberRoom", "MemberStanding", "ReplicaCloseSession"],
           ...["ReplicaOpenSession", "ReplicaPropose", "ReplicaProposeOnce", "ReplicaRead"],
           // A rewrite is a procedure, of which the second is one step. The first is always refused.
-          ...["Rewrite", "RewriteByCopy"]
+          ...["Rewrite", "RewriteByCopy"],
+          // `rotateDataKeys` sends these.
+          ...["RotationBegin", "RotationFinish"]
         ])
         expect(methods).toContain("accessList")
       })

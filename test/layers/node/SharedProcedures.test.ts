@@ -402,6 +402,27 @@ describe("on a log in a database, the procedure", () => {
     }
   )
 
+  scenario(
+    "rotateDataKeys resumes in another process, and removes every entry before it deletes a key",
+    function* (database) {
+      const procedure = NodeProcedures.rotateDataKeys()
+      const isLastStep = (event: Stream.Success<typeof procedure>) =>
+        event._tag === "Step" && event.step === "retire"
+      yield* Effect.andThen(
+        Kv.put("kept", "value"),
+        Stream.runDrain(Stream.takeUntil(procedure, isLastStep))
+      ).pipe(database.open(required))
+      yield* Effect.gen(function* () {
+        yield* write
+        const { last } = database.read(log).head
+        const { keptKeys, retiredKeyIds, wasResumed } = yield* runProcedure(procedure)
+        expect([wasResumed, keptKeys.length, retiredKeyIds.length]).toEqual([true, 1, 1])
+        expect(database.read(log).head.trimmed.index).toBeGreaterThanOrEqual(last.index)
+      }).pipe(database.open(required))
+      expect(yield* Kv.getText("kept").pipe(database.open(required))).toBe("value")
+    }
+  )
+
   scenario("changeKek leaves a log that only the new KEK opens", function* (database) {
     yield* database.fill(required)
     const newKek = new KeyEncryptionKey(Buffer.alloc(32, 8))

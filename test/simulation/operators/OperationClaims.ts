@@ -88,6 +88,17 @@ export const claims: { readonly [T in Operations.Tag]?: Claim<T> } = {
     holds: ({ resealing }, { result }) =>
       resealing?.keyId === result.keyId && resealing.begunIndex === result.index
   },
+  RotationBegin: {
+    holds: ({ rotation }, { result }) => rotation?.begunIndex === result.begunIndex
+  },
+  RotationFinish: {
+    holds: ({ rotation, sidecar }, { payload: { begunIndex }, result }) =>
+      (rotation?.finishedIndex ?? 0) >= begunIndex &&
+      sidecar.keys.every(
+        ({ createdIndex, id }) =>
+          createdIndex >= begunIndex || result.keptKeys.some(({ keyId }) => keyId === id)
+      )
+  },
   SlotAdd: {
     holds: (state, { payload: { slot } }) =>
       slotsOf(state).some(

@@ -76,7 +76,8 @@ const keysTable = (answers: ReadonlyArray<NodeAnswer>): ReadonlyArray<Row> => {
       ...answers.map(({ status }) => {
         const key = status.keys.find((other) => other.id === id)
         if (key === undefined) return "none"
-        return `${key.isActive ? "active" : "reading"}, age ${key.ageEntries}`
+        const use = key.isFingerprintOnly === true ? "fingerprint only" : "reading"
+        return `${key.isActive ? "active" : use}, age ${key.ageEntries}`
       })
     ])
   ]
