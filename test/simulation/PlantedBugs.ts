@@ -124,7 +124,7 @@ const commanding = (change: (command: Command.Command) => Command.Command): Plan
 export const all: Readonly<Record<string, Planted.Bug>> = {
   votesTwice: { ...inCore("votesTwice"), seed: 5 },
   votesForAnyLog: { ...inCore("votesForAnyLog"), seed: 5 },
-  appendsWithoutMatch: { ...inCore("appendsWithoutMatch"), seed: 175 },
+  appendsWithoutMatch: { ...inCore("appendsWithoutMatch"), seed: 184 },
   cutsBehindAppend: { ...inCore("cutsBehindAppend"), seed: 5 },
   readsWithoutQuorum: { ...inCore("readsWithoutQuorum"), seed: 106 },
   countsLearners: { ...inCore("countsLearners"), seed: 70 },
