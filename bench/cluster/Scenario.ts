@@ -11,7 +11,7 @@ export interface Options {
   /** The warm-up before any measurement, which lets the JIT compile the code. */
   readonly warmSeconds: number
   readonly writes: number
-  /** The `main.js` of other builds. Only `everyday`, `network`, `neighbours` and the watchers use them. */
+  /** The `main.js` of other builds. Not every scenario uses them. */
   readonly beside: ReadonlyArray<string>
 }
 
