@@ -54,7 +54,11 @@ function partsOf(chunks: ReadonlyArray<Uint8Array>): Array<string> {
 export const decoders: ReadonlyArray<Decoder> = [
   codec({
     name: "direct-message",
-    modules: ["domain/api/DirectMessage.ts", "domain/api/RangeFrame.ts"],
+    modules: [
+      "domain/api/DirectMessage.ts",
+      "domain/api/RangeFrame.ts",
+      "domain/bytes/PieceReader.ts"
+    ],
     seeds: encoded.map((bytes) => new DirectMessage.Splitter().split(bytes)[0]!.bytes),
     refusals: ["Malformed"],
     // A failure has several JSON encodings.
