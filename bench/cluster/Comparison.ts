@@ -42,10 +42,12 @@ const lineOf = (name: string, result: Round, reference: number): string => {
   const { clientCpuMicros, errors, nodeCpuMicros, p50Millis, p99Millis, perSecond } = result
   const ratio = (perSecond / reference).toFixed(2)
   const errorNote = errors === 0 ? "" : `, ${errors} errors`
+  const { listsPerSecond } = result
+  const lists = listsPerSecond === undefined ? "" : `, beside ${listsPerSecond.toFixed(0)} ranges/s`
   const cpu = `CPU of the nodes ${nodeCpuMicros.toFixed(0)} µs, of the client ${clientCpuMicros.toFixed(0)} µs`
   const countOf = (count: number) => (Number.isNaN(count) ? "unknown" : count.toFixed(3))
   const disk = `log commits ${countOf(result.syncs)}, disk flushes ${countOf(result.deviceFlushes)} a call`
-  return `  ${name}: ${perSecond.toFixed(0)}/s (${ratio}), p50 ${p50Millis.toFixed(1)} ms, p99 ${p99Millis.toFixed(1)} ms, ${cpu}, ${disk}${errorNote}`
+  return `  ${name}: ${perSecond.toFixed(0)}/s (${ratio})${lists}, p50 ${p50Millis.toFixed(1)} ms, p99 ${p99Millis.toFixed(1)} ms, ${cpu}, ${disk}${errorNote}`
 }
 
 export type Row = Omit<Load, "operation" | "seconds">

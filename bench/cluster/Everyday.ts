@@ -2,15 +2,16 @@
 import { dirname, join } from "node:path"
 import * as Effect from "effect/Effect"
 import * as NodeProcess from "../../scripts/processes/NodeProcess.ts"
+import * as Limits from "../../src/domain/Limits.ts"
 import * as AskedProcess from "../AskedProcess.ts"
-import type { Stretch } from "./Callers.ts"
+import { type Stretch, valueBytes } from "./Callers.ts"
 import * as Comparison from "./Comparison.ts"
 import * as EtcdCluster from "./EtcdCluster.ts"
 import type { Options, Tell } from "./Scenario.ts"
 import * as SealogSide from "./SealogSide.ts"
 import type { Measured, Side } from "./Side.ts"
 
-/** The rows with a ttl come last, because their deadlines and leases stay. */
+/** The rows with a ttl and the cold row come last, because their deadlines, leases and keys stay. */
 const titles = {
   put: "put",
   get: "get",
@@ -19,16 +20,25 @@ const titles = {
   range: "range of 100",
   modify: "modify, distinct keys",
   "txn-get": "transaction with a get",
+  "put-listing": "put while another client lists",
+  "get-listing": "get while another client lists",
+  "txn-get-listing": "transaction with a get while another client lists",
   contended: "modify, one key, a client for each caller",
   limiter: "rate limiter",
   lease: "lease: grant, put, revoke",
   "some-ttl": "put, one in twenty with a ttl",
-  ttl: "put with a ttl"
+  ttl: "put with a ttl",
+  "range-cold": "range of 100 in a store of ten times the cache"
 }
+
+export const rowNames = Object.keys(titles) as ReadonlyArray<keyof typeof titles>
+
+const coldKeyCount = (10 * Limits.rangeCacheBytesMax) / valueBytes
 
 const allTitles = {
   ...titles,
   fill: "fill",
+  "fill-cold": "fill ten times the cache",
   mixed: "put or transaction with a get",
   "txn-read": "transaction of four gets"
 }
@@ -38,6 +48,8 @@ export interface Row {
   readonly callers: number
   /** The mean of a random pause before each call, so that calls arrive independently. */
   readonly pauseMillis?: number
+  /** The number of keys of the cold row. */
+  readonly coldKeyCount?: number
 }
 
 export interface Load extends Row {
@@ -69,10 +81,36 @@ export const startCallers = Effect.fnUntraced(function* ({
 
 type RunInGo = (load: Load) => Effect.Effect<Measured>
 
+/** Adds the rows in which another program lists, back to back, while the callers run. */
+const withLister = (
+  side: Side<Load>,
+  list: (load: Load) => Effect.Effect<Measured>
+): Side<Load> => ({
+  ...side,
+  run: (load) => {
+    const [call, isListing] = load.call.split("-listing") as [Load["call"], string?]
+    if (isListing === undefined) return side.run(load)
+    return Effect.zipWith(
+      side.run({ ...load, call }),
+      list({ ...load, call: "range", callers: fewOf(load.callers) }),
+      (calls, lists) => ({
+        ...calls,
+        listsPerSecond: lists.perSecond,
+        errors: calls.errors + lists.errors,
+        firstFailure: calls.firstFailure ?? lists.firstFailure
+      }),
+      { concurrent: true }
+    )
+  }
+})
+
+const fewOf = (callers: number): number => Math.ceil(callers / 8)
+
 /** The Go program sends the HTTP requests of every side. The gateway counts as a node. */
 const startSealog = Effect.fnUntraced(function* (program: string | undefined, runInGo: RunInGo) {
   const { endpoints, nodePids, syncs } = yield* SealogSide.startNodes("members over TLS", program)
   const callers = yield* startCallers({ endpoint: endpoints[0]!, program })
+  const lister = yield* startCallers({ endpoint: endpoints[0]!, program })
   const gateway = yield* NodeProcess.start(
     ["http", "--json", "--listen", "127.0.0.1:0", "--endpoint", endpoints[0]!],
     { program }
@@ -85,20 +123,27 @@ const startSealog = Effect.fnUntraced(function* (program: string | undefined, ru
     syncs,
     run: (load) => (load.call === "http-get" ? runInGo({ ...address, ...load }) : callers.run(load))
   }
-  return side
+  return withLister(side, lister.run)
 })
 
-export const run = Effect.fnUntraced(function* (options: Options, say: Tell) {
-  const { beside, callers } = options
+export const run = Effect.fnUntraced(function* (
+  options: Options & { readonly row: typeof rowNames },
+  say: Tell
+) {
+  const { beside, callers, row: chosen } = options
   const etcd = yield* EtcdCluster.start
+  const lister = yield* etcd.startOtherClient
   const builds = yield* Effect.forEach([undefined, ...beside], (program) =>
     startSealog(program, etcd.run)
   )
-  const rows = (Object.keys(titles) as Array<keyof typeof titles>).map((call) => ({
-    call,
-    callers: call === "range" || call === "contended" ? Math.ceil(callers / 8) : callers
-  }))
-  return yield* compare([etcd, ...builds], rows, options, say)
+  const rows = rowNames
+    .filter((call) => chosen.length === 0 || chosen.includes(call))
+    .map((call) => ({
+      call,
+      callers: call.startsWith("range") || call === "contended" ? fewOf(callers) : callers,
+      ...(call === "range-cold" && { coldKeyCount })
+    }))
+  return yield* compare([withLister(etcd, lister.run), ...builds], rows, options, say)
 })
 
 /** Fills each side, and measures the rows. The first side is written in Go, so it needs no warm-up. */
@@ -114,19 +159,20 @@ export const compare = Effect.fnUntraced(function* (
     errors += result.errors
     if (result.errors > 0) firstFailure ??= `${title}, at ${name}: ${result.firstFailure ?? ""}`
   }
-  for (const side of sides) {
-    count(
-      "fill",
-      side.name,
-      yield* side.run({ call: "fill", callers: 256, connections: "shared", seconds: 0.5 })
-    )
-  }
+  const fill = Effect.fnUntraced(function* (row: Row) {
+    for (const side of sides) {
+      const result = yield* side.run({ ...row, connections: "shared", seconds: 0.5 })
+      count(allTitles[row.call], side.name, result)
+    }
+  })
+  yield* fill({ call: "fill", callers: 256 })
   const rows: Array<object> = []
   for (const row of wanted) {
     const { call, pauseMillis } = row
     const load: Load = { ...row, connections: call === "contended" ? "own" : "shared", seconds }
-    // The nodes and the gateway compile most of their code during their first row.
-    const isFirst = row === wanted[0] || call === "http-get"
+    if (call === "range-cold") yield* fill({ ...row, call: "fill-cold", callers: 8 })
+    // The nodes, the gateway and the lister compile most of their code during their first row.
+    const isFirst = row === wanted[0] || ["http-get", "range", "put-listing"].includes(call)
     for (const side of sides.slice(1))
       yield* side.run({ ...load, seconds: isFirst ? warmSeconds : warmSeconds / 4 })
     const pauses = pauseMillis === undefined ? "" : `, each pausing ${pauseMillis} ms on average`

@@ -31,12 +31,13 @@ const numbers = seededNumbers(1)
 const text = "Z".repeat(valueBytes)
 const value = Buffer.from(text)
 const keyAt = (at: number) => Buffer.from(`key-${String(at).padStart(5, "0")}`)
+const coldKeyAt = (at: number) => Buffer.from(`old-${String(at).padStart(6, "0")}`)
 const anyKey = () => keyAt(numbers.below(keyCount))
 const ownKey = (caller: number) => `${caller}-${numbers.below(100)}`
 const window = { tokens: 1, refillRate: Duration.minutes(1), limit: 1e6 }
 
 type Client = Record<
-  Exclude<Load["call"], "http-get">,
+  Exclude<Load["call"], "http-get" | `${string}-listing`>,
   (caller: number, load: Load) => Callers.Call
 >
 
@@ -59,9 +60,24 @@ const connect = Effect.gen(function* () {
     view.upsert(key, (old) => ({ count: (old?.count ?? 0) + 1, text }))
   const put = () => store.put(anyKey(), value)
   const ttl = () => withStore(Kv.put(`ttl/${anyKey()}`, value, { ttl: "1 hour" }))
+  const rangeOf = (keyOf: typeof keyAt, count: number) => {
+    const first = numbers.below(count - 100)
+    return store.range({
+      span: { _tag: "Between", from: keyOf(first), until: keyOf(first + 100) },
+      limit: 100
+    })
+  }
   const client: Client = {
     fill: Effect.fnUntraced(function* (caller, { callers }) {
       for (let at = caller; at < keyCount; at += callers) yield* store.put(keyAt(at), value)
+    }),
+    "fill-cold": Effect.fnUntraced(function* (caller, { callers, coldKeyCount }) {
+      for (let first = 100 * caller; first < coldKeyCount!; first += 100 * callers) {
+        const onSuccess = Array.from({ length: 100 }, (_, at) =>
+          KvOperation.put(coldKeyAt(first + at), value)
+        )
+        yield* store.txn({ compares: [], onSuccess, onFailure: [] })
+      }
     }),
     put,
     ttl,
@@ -94,13 +110,8 @@ const connect = Effect.gen(function* () {
       const onSuccess = [0, 1, 2, 3].map((quarter) => KvOperation.get(keyIn(quarter)))
       return store.txn({ compares: [], onSuccess, onFailure: [] })
     },
-    range: () => {
-      const first = numbers.below(keyCount - 100)
-      return store.range({
-        span: { _tag: "Between", from: keyAt(first), until: keyAt(first + 100) },
-        limit: 100
-      })
-    }
+    range: () => rangeOf(keyAt, keyCount),
+    "range-cold": (_, { coldKeyCount }) => rangeOf(coldKeyAt, coldKeyCount!)
   }
   return client
 })

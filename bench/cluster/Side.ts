@@ -27,6 +27,8 @@ export interface Measured {
   readonly perSecond: number
   readonly p50Millis: number
   readonly p99Millis: number
+  /** The ranges of another client, if one lists meanwhile. */
+  readonly listsPerSecond?: number
   readonly errors: number
   readonly firstFailure?: string | undefined
 }

@@ -17,6 +17,8 @@ var web = &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: 1024}}
 
 func keyAt(at int) string { return fmt.Sprintf("key-%05d", at) }
 
+func coldKeyAt(at int) string { return fmt.Sprintf("old-%06d", at) }
+
 // httpGet asks Sealog's gateway if the question names one, and etcd's gateway otherwise.
 func httpGet(endpoint string, asked question, key string) error {
 	var request *http.Request
@@ -94,6 +96,14 @@ func everyday(clients []*clientv3.Client, asked question) measured {
 			for at := caller; at < asked.KeyCount && err == nil; at += asked.Callers {
 				_, err = client.Put(ctx, keyAt(at), value)
 			}
+		case "fill-cold":
+			for first := 100 * caller; first < asked.ColdKeyCount && err == nil; first += 100 * asked.Callers {
+				puts := make([]clientv3.Op, 100)
+				for at := range puts {
+					puts[at] = clientv3.OpPut(coldKeyAt(first+at), value)
+				}
+				_, err = client.Txn(ctx).Then(puts...).Commit()
+			}
 		case "put", "some-ttl":
 			_, err = client.Put(ctx, key, value)
 		case "get", "get-expiry":
@@ -121,6 +131,9 @@ func everyday(clients []*clientv3.Client, asked question) measured {
 		case "range":
 			first := rand.Intn(asked.KeyCount - 100)
 			_, err = client.Get(ctx, keyAt(first), clientv3.WithRange(keyAt(first+100)))
+		case "range-cold":
+			first := rand.Intn(asked.ColdKeyCount - 100)
+			_, err = client.Get(ctx, coldKeyAt(first), clientv3.WithRange(coldKeyAt(first+100)))
 		default:
 			panic(call)
 		}
