@@ -22,7 +22,7 @@ const announcement = `This replaces both data keys, encrypts all data again, and
 If a data key may have leaked, run \`sealog access renew-key\` first.`
 
 const stepTexts = {
-  rotate: "creating the new keys",
+  rotate: "activating the new keys, unless an earlier run has",
   rewrite: "encrypting all data again, on one member at a time",
   scrub: "dropping the log entries under the old keys",
   retire: "checking that the old keys encrypt nothing, and deleting them"
