@@ -82,7 +82,8 @@ export const claims: { readonly [T in Operations.Tag]?: Claim<T> } = {
   },
   RetireDek: {
     holds: (state, { payload }) => !hasKey(state, payload.keyId),
-    touches: (state, { keyId }) => hasKey(state, keyId)
+    touches: (state, { keyId }) => hasKey(state, keyId),
+    rivals: ["RotationFinish"]
   },
   RewriteByCopy: {
     holds: ({ resealing }, { result }) =>

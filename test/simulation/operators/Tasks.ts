@@ -14,6 +14,7 @@ import * as RemoveCompromised from "../../../src/layers/operations/RemoveComprom
 import * as RenewKey from "../../../src/layers/operations/RenewKey.ts"
 import * as ReplaceMember from "../../../src/layers/operations/ReplaceMember.ts"
 import * as RetireDek from "../../../src/layers/operations/RetireDek.ts"
+import * as RotateDataKeys from "../../../src/layers/operations/RotateDataKeys.ts"
 import * as EncryptEverything from "../../../src/layers/procedures/EncryptEverything.ts"
 import * as EncryptionAudit from "../../../src/layers/procedures/EncryptionAudit.ts"
 import * as Procedure from "../../../src/layers/procedures/Procedure.ts"
@@ -265,6 +266,7 @@ export const tasks = {
         )
       : Effect.fail("no key")
   },
+  rotateDataKeys: (_, client) => RotateDataKeys.run(client, silent, silent),
   changeKek: changeKek(true),
   callOffKek: changeKek(false),
   removeSlot,

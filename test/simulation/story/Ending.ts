@@ -5,6 +5,7 @@ import * as Health from "../../../src/domain/api/Health.ts"
 import * as Level from "../../../src/domain/level/Level.ts"
 import * as Compact from "../../../src/layers/operations/Compact.ts"
 import * as Purge from "../../../src/layers/operations/Purge.ts"
+import * as RotateDataKeys from "../../../src/layers/operations/RotateDataKeys.ts"
 import * as EncryptEverything from "../../../src/layers/procedures/EncryptEverything.ts"
 import * as Procedure from "../../../src/layers/procedures/Procedure.ts"
 import { type Client, untilKnown } from "../../../src/layers/procedures/ProcedureClient.ts"
@@ -75,12 +76,18 @@ function procedureOf(
   client: Client,
   remedy: string
 ): Effect.Effect<unknown, unknown> | undefined {
-  const { purge, resealing, sidecar } = history.now
+  const { purge, resealing, rotation, sidecar } = history.now
   if (remedy === "run: sealog compact" && sidecar.rewrappedIndex !== 0)
     return Procedure.run(Compact.make(client))
   if (remedy === "run: sealog encryption enable" && !world.findings.reached.has("clean audit"))
     return Procedure.run(EncryptEverything.make(client))
   if (remedy === "run: sealog encryption rewrite" && resealing !== undefined) return rewrite(client)
+  if (remedy === "run: sealog encryption rotate" && rotation !== undefined)
+    return RotateDataKeys.run(
+      client,
+      () => Effect.void,
+      () => Effect.void
+    )
   // A delayed copy of `PurgeBegin` begins another purge.
   if (remedy === "run: sealog purge --resume" && purge?.stage !== "finished")
     return Procedure.run(Purge.make(client, { resume: true }))
