@@ -127,9 +127,13 @@ const make = Effect.gen(function* () {
       if (isDue) yield* outdateCaches
       const keptKeys: Array<SuccessOf<"RotationFinish">["keptKeys"][number]> = []
       for (const { id: keyId } of FullRotation.oldKeysOf(sidecar.state().keys, begunIndex)) {
+        // `placesOf` names no clients for the cluster key, so its answer would not survive a renewal.
+        if (isClusterKey(keyId)) {
+          keptKeys.push({ keyId })
+          continue
+        }
         const clients = (yield* placesOf(keyId, {})).flatMap((place) => place.clients ?? [])
-        if (isClusterKey(keyId)) keptKeys.push({ keyId })
-        else if (clients.length > 0) keptKeys.push({ keyId, clients })
+        if (clients.length > 0) keptKeys.push({ keyId, clients })
         else yield* remove(keyId, term)
       }
       if (isDue) yield* record({ _tag: "FinishRotation", begunIndex }, term)
