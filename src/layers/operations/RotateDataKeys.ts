@@ -63,6 +63,8 @@ export class EncryptionUnfinished extends ReadableError.Tagged("EncryptionUnfini
   }
 }
 
+const roundsMax = 4
+
 /** Fails if the rotation could not end, and changes nothing. Returns the status, and the warnings. */
 export const check = Effect.fnUntraced(function* (client: Client, report: Procedure.Report<Event>) {
   const status = yield* latestEncryptionStatus(client)
@@ -88,29 +90,39 @@ export const run = Effect.fnUntraced(function* (
   const { status: before, warnings } = yield* check(client, report)
   yield* warn(warnings)
   yield* report({ _tag: "Step", step: "rotate" })
-  const begunIndex = yield* begin(client, before)
-  const old = FullRotation.oldKeysOf((yield* latestEncryptionStatus(client)).keys, begunIndex)
-  // The raft key comes first, so that the rewrite's entry follows all entries under the old raft key.
-  for (const purpose of ["raft", "storage"] as const) {
-    const active = old.find((key) => key.isActive && key.purpose === purpose)
-    if (active !== undefined) yield* replace(client, purpose, active.id)
+  let begunIndex = yield* begin(client, before)
+  const oldIds = new Set<KeyId>()
+  for (let round = 0; round < roundsMax; round++) {
+    const old = FullRotation.oldKeysOf((yield* latestEncryptionStatus(client)).keys, begunIndex)
+    for (const { id } of old) oldIds.add(id)
+    // The raft key comes first, so that the rewrite's entry follows all entries under the old raft key.
+    for (const purpose of ["raft", "storage"] as const) {
+      const active = old.find((key) => key.isActive && key.purpose === purpose)
+      if (active !== undefined) yield* replace(client, purpose, active.id)
+    }
+    yield* report({ _tag: "Step", step: "rewrite" })
+    yield* Rewrite.run(client, report, warn)
+    const finish = untilKnown(client, client.call("RotationFinish", { begunIndex }))
+    const { keptKeys } = yield* RetireDek.onceFree(client, finish, report)
+    const { keys, rotation } = yield* latestEncryptionStatus(client)
+    // A renewal of the cluster key has made this round's keys old too.
+    if (FullRotation.isRunning(rotation)) {
+      begunIndex = rotation!.begunIndex
+      continue
+    }
+    const activeOf = (purpose: KeyPurpose) =>
+      keys.find((key) => key.isActive && key.purpose === purpose)!.id
+    const result: Result = {
+      begunIndex,
+      wasResumed: FullRotation.isRunning(before.rotation),
+      storageKeyId: activeOf("storage"),
+      raftKeyId: activeOf("raft"),
+      retiredKeyIds: [...oldIds].filter((id) => !keys.some((key) => key.id === id)),
+      keptKeys
+    }
+    return result
   }
-  yield* report({ _tag: "Step", step: "rewrite" })
-  yield* Rewrite.run(client, report, warn)
-  const finish = untilKnown(client, client.call("RotationFinish", { begunIndex }))
-  const { keptKeys } = yield* RetireDek.onceFree(client, finish, report)
-  const { keys } = yield* latestEncryptionStatus(client)
-  const activeOf = (purpose: KeyPurpose) =>
-    keys.find((key) => key.isActive && key.purpose === purpose)!.id
-  const result: Result = {
-    begunIndex,
-    wasResumed: FullRotation.isRunning(before.rotation),
-    storageKeyId: activeOf("storage"),
-    raftKeyId: activeOf("raft"),
-    retiredKeyIds: old.map(({ id }) => id).filter((id) => !keys.some((key) => key.id === id)),
-    keptKeys
-  }
-  return result
+  return yield* new Rewrite.RewriteIncomplete({ nodeNames: [] })
 })
 
 /** The procedure of a program, which logs the warnings. */

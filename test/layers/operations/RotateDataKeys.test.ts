@@ -217,6 +217,42 @@ test("a renewal of the fingerprint outdates the keys of a running rotation, and 
   }).pipe(Effect.provide(leader))
 })
 
+describe("if the fingerprint is renewed during the copies, a run", () => {
+  /** Returns the outcome of a run, and the keys that existed at the last of `count` renewals. */
+  const besideRenewals = (count: number) =>
+    withClient(
+      Effect.fnUntraced(function* (client: Client) {
+        const leaked: Array<ReturnType<typeof idsOf>> = []
+        const renew = Effect.gen(function* () {
+          leaked.push(idsOf(yield* latestEncryptionStatus(client)))
+          yield* RenewKey.run(client)
+        })
+        const report = (event: RotateDataKeys.Event) =>
+          event._tag === "Step" && event.step === "retire" && leaked.length < count
+            ? Effect.orDie(renew)
+            : Effect.void
+        const outcome = yield* Effect.result(RotateDataKeys.run(client, report, ignore))
+        return { leaked: leaked.at(-1)!, outcome }
+      })
+    )
+
+  test("replaces its own keys too, and leaves nothing unfinished", function* () {
+    const { leader } = yield* upgradedCluster(true, fill)
+    yield* Effect.gen(function* () {
+      const { leaked, outcome } = yield* besideRenewals(1)
+      const { retiredKeyIds } = yield* Effect.fromResult(outcome)
+      expect([yield* unfinished, retiredKeyIds.toSorted()]).toEqual([[], leaked])
+      yield* expectValues
+    }).pipe(Effect.provide(leader))
+  })
+
+  test("fails if that happens each time", function* () {
+    const { leader } = yield* upgradedCluster(true)
+    const { outcome } = yield* Effect.provide(besideRenewals(Number.POSITIVE_INFINITY), leader)
+    expect(outcome).toMatchObject({ failure: { _tag: "RewriteIncomplete" } })
+  })
+})
+
 describe("a rotation changes nothing", () => {
   const obstacles = {
     "is silent": "ScrubHeldUp",
