@@ -97,6 +97,8 @@ export const make = Effect.gen(function* () {
 
   return (write: Write, tryWrite: ShortGets.Connection["tryWrite"]): Connection => {
     const fibers = new Map<number, Fiber.Fiber<unknown, unknown>>()
+    /** A queued response is sent even after a cancellation, so its request must keep its memory. */
+    const queuedIds = new Set<number>()
     const watchers = new DirectWatchers(write)
     let shortGets: ShortGets.ShortGets | undefined
     return {
@@ -108,9 +110,16 @@ export const make = Effect.gen(function* () {
       receiverWith: (context) => {
         const runFork = runForkWith(context)
         const start = <T extends Tag>(tag: T, id: number, payload: PayloadOf<T>) => {
-          const fiber = runFork(serve(tag, id, payload, write))
+          const queue: Write = (bytes) => {
+            queuedIds.add(id)
+            return write(bytes)
+          }
+          const fiber = runFork(serve(tag, id, payload, queue))
           fibers.set(id, fiber)
-          fiber.addObserver(() => fibers.delete(id))
+          fiber.addObserver(() => {
+            fibers.delete(id)
+            queuedIds.delete(id)
+          })
         }
         const restart = (frame: ShortGets.Frame): void => start("KvGetAll", frame.id, frame)
         const identity = Context.get(context, RequestCaller)
@@ -127,7 +136,7 @@ export const make = Effect.gen(function* () {
               return true
             case "Cancellation":
               shortGets?.cancel(message.id)
-              fibers.get(message.id)?.interruptUnsafe()
+              if (!queuedIds.has(message.id)) fibers.get(message.id)?.interruptUnsafe()
               return true
             case "Acknowledgement":
               watchers.acknowledge(message.ids)

@@ -2,6 +2,7 @@
 import { expect, it, vi } from "@effect/vitest"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
+import * as Latch from "effect/Latch"
 import * as Layer from "effect/Layer"
 import * as Result from "effect/Result"
 import * as RpcClient from "effect/rpc/RpcClient"
@@ -15,10 +16,12 @@ import * as Span from "../../../src/domain/kv/Span.ts"
 import * as Limits from "../../../src/domain/Limits.ts"
 import * as RpcClientSocket from "../../../src/layers/client/RpcClientSocket.ts"
 import * as OwnResults from "../../../src/layers/decorators/OwnResults.ts"
+import * as NodeFront from "../../../src/layers/front/NodeFront.ts"
 import * as KvExport from "../../../src/layers/operations/KvExport.ts"
 import * as WholePrefix from "../../../src/layers/operations/WholePrefix.ts"
 import * as DirectServer from "../../../src/layers/rpc/DirectServer.ts"
 import * as Handlers from "../../../src/layers/rpc/Handlers.ts"
+import * as ResponseBudget from "../../../src/layers/rpc/ResponseBudget.ts"
 import * as Dial from "../../../src/layers/socket/Dial.ts"
 import * as Connection from "../../../src/layers/wire/Connection.ts"
 import { DirectClient } from "../../../src/layers/wire/DirectClient.ts"
@@ -138,6 +141,39 @@ it.live("clients that do not read hold only their own memory for pages, until th
     for (const { kill } of others) kill()
     yield* Sockets.until(() => depths.answerBytes() === 0)
   })
+)
+
+const unsent: ReadonlyArray<DirectMessage.Request> = [
+  { _tag: "Range", id: 1, query: all },
+  { _tag: "Gets", id: 1, keys: [text("b"), text("c")], stale: false }
+]
+
+it.live.each(unsent)(
+  "a cancellation frees no memory while the response still waits for a slow reader: $_tag",
+  (request) =>
+    Effect.gen(function* () {
+      const { node } = yield* setUp
+      const { depths } = Context.get(node, Telemetry)
+      const isQueued = yield* Latch.make(false)
+      const write = () => Effect.andThen(isQueued.open, Effect.never)
+      const serving = Effect.gen(function* () {
+        const handlers = yield* Handlers.buildInProcess("client")
+        const context = Context.merge(yield* Effect.context(), handlers)
+        const open = yield* Effect.provideContext(DirectServer.make, context)
+        const { close, receiverWith } = open(write, () => false)
+        const receive = receiverWith(context)
+        receive(request)
+        yield* isQueued.await
+        receive({ _tag: "Cancellation", id: request.id })
+        expect(depths.answerBytes()).toBeGreaterThan(100_000)
+        yield* close
+        expect(depths.answerBytes()).toBe(0)
+      })
+      yield* Effect.flatMap(ResponseBudget.make, (withRoom) => withRoom(serving)).pipe(
+        Effect.provide(Layer.merge(ResponseBudget.layer, NodeFront.layer)),
+        Effect.provideContext(node)
+      )
+    })
 )
 
 /** Three members, and a client with the direct path to a follower. */
