@@ -18,7 +18,7 @@ import type { GroupId } from "../Ids.ts"
 import * as Limits from "../Limits.ts"
 import * as LeaseTable from "../lease/LeaseTable.ts"
 import * as Level from "../level/Level.ts"
-import { clusterKeyIdOf } from "../members/ClusterKeyId.ts"
+import { accessAfterRenewal, clusterKeyIdOf } from "../members/ClusterKeyId.ts"
 import * as Founding from "../members/Founding.ts"
 import * as Members from "../members/Members.ts"
 import type { Entry } from "../raft/Entry.ts"
@@ -74,7 +74,11 @@ export function changeAccess(
   const { members, outcome } = isRenewal
     ? Members.renewed(state.members, command.keyId)
     : Members.accessed(state.members, command, clusterKeyIdOf(state.members, state.sidecar))
-  state.members = members
+  const replacesKey = isRenewal && command.keyId !== clusterKeyIdOf(state.members, state.sidecar)
+  state.members =
+    replacesKey && level >= Level.offeredFingerprints
+      ? { ...members, access: accessAfterRenewal(state.members, state.sidecar) }
+      : members
   return { _tag: "Access", outcome }
 }
 

@@ -5,7 +5,7 @@
  * Proof: `ClusterKeyId.test.ts`.
  */
 
-import type { SidecarState, WrappedKey } from "../encryption/SidecarState.ts"
+import { keyOf, type SidecarState, type WrappedKey } from "../encryption/SidecarState.ts"
 import * as UsedClusterKeys from "../grants/UsedClusterKeys.ts"
 import type { KeyId } from "../Ids.ts"
 import type { Members } from "./Members.ts"
@@ -24,6 +24,21 @@ export const clusterKeyIdOf = (
   { clusterKeyId }: Pick<Members, "clusterKeyId">,
   sidecar: SidecarState
 ): KeyId | undefined => clusterKeyId || storageKeysOf(sidecar)[0]?.id
+
+/** Returns the grants after a renewal. Every client may have been given the cluster key of `before`. */
+export function accessAfterRenewal(
+  before: Pick<Members, "access" | "clusterKeyId">,
+  sidecar: SidecarState
+): Members["access"] {
+  const replaced = clusterKeyIdOf(before, sidecar)!
+  const exists = (keyId: KeyId) => keyOf(sidecar, keyId) !== undefined
+  const access = new Map(before.access)
+  for (const [name, grant] of before.access) {
+    const seen = grant.seen && UsedClusterKeys.withOffer(grant.seen, replaced, exists)
+    if (seen !== undefined && seen !== grant.seen) access.set(name, { ...grant, seen })
+  }
+  return access
+}
 
 /** The names of the clients that would be locked out if an older storage DEK were retired. */
 export interface Locked {

@@ -36,6 +36,24 @@ describe("the record of the cluster keys that a client uses", () => {
     expect(withUses(old, second, [first, 301], [first, 301])).toBe(old)
   })
 
+  it("gains a replaced key that the client never used, unless the client needs no fingerprint or is locked out", () => {
+    const [retired, current] = [key(1), key(9)]
+    const offer = (...keyIds: ReadonlyArray<KeyId>) =>
+      UsedClusterKeys.withOffer(
+        keyIds.map((keyId) => ({ keyId, day: 5 })),
+        second,
+        (keyId) => keyId !== retired
+      )
+    const away = offer(retired, first)
+    expect(away).toEqual([
+      { keyId: second, day: 0 },
+      { keyId: first, day: 5 }
+    ])
+    expect(withUses(away, current, [current, 6])).toEqual([{ keyId: current, day: 6 }])
+    for (const keyId of [second, retired, UsedClusterKeys.certificate])
+      expect(offer(keyId)).toEqual([{ keyId, day: 5 }])
+  })
+
   it("shows that the client still needs a replaced cluster key until the client has used the new key", () => {
     const moment = { current: second, today: 9_000 }
     for (const seen of [UsedClusterKeys.given(first), withUses(undefined, first, [first, 100])!]) {

@@ -217,6 +217,25 @@ test("a renewal of the fingerprint outdates the keys of a running rotation, and 
   }).pipe(Effect.provide(leader))
 })
 
+test("a rotation keeps each fingerprint that a client may have been given since it last connected", function* () {
+  const { leader } = yield* upgradedCluster(true)
+  yield* Effect.gen(function* () {
+    const grant = { name: "shop", role: "read", prefix: new Uint8Array(), pin: "1".repeat(64) }
+    yield* withClient((client) => client.addAccess(grant as never))
+    const { keptKeys, storageKeyId: withoutFingerprint } = yield* rotate
+    yield* withClient(RenewKey.run)
+    const given = (yield* status).keys.find((key) => key.isActive && key.purpose === "storage")!.id
+    yield* withClient(RenewKey.run)
+    const result = yield* rotate
+    expect(result.keptKeys).toEqual(
+      expect.arrayContaining(
+        [keptKeys[0]!.keyId, given].map((keyId) => ({ keyId, clients: ["shop"] }))
+      )
+    )
+    expect(result.retiredKeyIds).toContain(withoutFingerprint)
+  }).pipe(Effect.provide(leader))
+})
+
 describe("if the fingerprint is renewed during the copies, a run", () => {
   /** Returns the outcome of a run, and the keys that existed at the last of `count` renewals. */
   const besideRenewals = (count: number) =>
