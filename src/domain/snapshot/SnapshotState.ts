@@ -112,11 +112,12 @@ export function begun(
   state.seals = { storage: 0, raft: 0 }
   // No leader takes the remaining steps of a rewrite below level 13.
   if (old.resealing?.endedIndex === 0) state.resealing = undefined
-  // The old cluster's newest keys are old now too. A salvage can lower the level, which then has no record.
+  // The old cluster's newest keys are old now too, even one from its last entry. A salvage can lower the
+  // level, which then has no record.
   state.rotation =
     newLevel < Level.fullRotation
       ? undefined
-      : FullRotation.restarted(old.rotation, old.applied.index)
+      : FullRotation.restarted(old.rotation, (old.applied.index + 1) as LogIndex)
   // The watch history starts empty. This forces watchers of the old cluster to read the store again.
   const since = (state.applied.revision + 1) as Revision
   state.history = old.history && { ...old.history, oldest: since, since, bytes: 0 }

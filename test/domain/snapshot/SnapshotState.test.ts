@@ -60,7 +60,7 @@ it("a cluster restored from a snapshot keeps the old cluster's DEKs, applied ind
 })
 
 it.each([
-  { level: Level.fullRotation, finishedIndex: 0, after: { begunIndex: 9, finishedIndex: 0 } },
+  { level: Level.fullRotation, finishedIndex: 0, after: { begunIndex: 10, finishedIndex: 0 } },
   { level: Level.fullRotation, finishedIndex: 5, after: { begunIndex: 5, finishedIndex: 5 } },
   { level: Level.automatic, finishedIndex: 5, after: undefined }
 ])(
