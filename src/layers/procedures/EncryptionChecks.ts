@@ -8,7 +8,7 @@ import * as Effect from "effect/Effect"
 import type * as Health from "../../domain/api/Health.ts"
 import * as RestartFindings from "../client/RestartFindings.ts"
 import * as LevelCheck from "./LevelCheck.ts"
-import { type Client, untilKnown } from "./ProcedureClient.ts"
+import type { Client } from "./ProcedureClient.ts"
 import * as Rewrite from "./Rewrite.ts"
 import * as RoomCheck from "./RoomCheck.ts"
 
@@ -102,8 +102,8 @@ function warnOfUnsafeRestart(state: State): Effect.Effect<Warnings> {
 
 /** Only a store that still needs its rewrite needs the newest level. */
 function checkLevel({ client }: State) {
-  return Effect.flatMap(untilKnown(client, client.encryptionStatus), ({ rewrite }) =>
-    Rewrite.isOrdered(rewrite) ? Effect.succeed([]) : LevelCheck.check(client)
+  return Effect.flatMap(Rewrite.isMissing(client), (isMissing) =>
+    isMissing ? LevelCheck.check(client) : Effect.succeed([])
   )
 }
 

@@ -68,6 +68,12 @@ const roundsMax = 4
 export const isOrdered = (rewrite: RewriteStatus | undefined): rewrite is RewriteStatus =>
   rewrite !== undefined && (rewrite.endedIndex !== 0 || rewrite.isByCopy === true)
 
+/** Whether the store has yet to get its rewrite. A member that lags behind may not know that it has one. */
+export const isMissing = Effect.fnUntraced(function* (client: Client) {
+  const own = yield* untilKnown(client, client.encryptionStatus)
+  return !isOrdered(own.rewrite) && !isOrdered((yield* latestEncryptionStatus(client)).rewrite)
+})
+
 /** The result for a rewrite that an earlier run has ordered. */
 export const earlierResultOf = (rewrite: RewriteStatus): Result =>
   resultOf({ ...rewrite, index: rewrite.begunIndex, wasAlreadyBegun: true }, false)

@@ -1,9 +1,11 @@
 /** SPEC §15: a procedure raises the level only after a check and a warning, and verifies what it got. */
+
 import { describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Logger from "effect/Logger"
 import * as Level from "../../../src/domain/level/Level.ts"
 import * as EncryptEverything from "../../../src/layers/procedures/EncryptEverything.ts"
+import * as EncryptionChecks from "../../../src/layers/procedures/EncryptionChecks.ts"
 import * as LevelCheck from "../../../src/layers/procedures/LevelCheck.ts"
 import type { Client } from "../../../src/layers/procedures/ProcedureClient.ts"
 import { inTime } from "../../support/FrontedCluster.ts"
@@ -126,21 +128,35 @@ describe("the encryption of a store of level 12, through a member that lags behi
       name === "CatchUp" ? catchUp : client.call(name, payload)) as Client["call"]
   })
 
+  /** Knows of no rewrite until it has caught up. */
+  const behind = (client: Client): Client => {
+    let isBehind = true
+    const catchUp = Effect.suspend(() => {
+      isBehind = false
+      return client.call("CatchUp")
+    })
+    const encryptionStatus = Effect.map(client.encryptionStatus, ({ rewrite, ...status }) =>
+      isBehind ? status : { ...status, rewrite: rewrite! }
+    )
+    return { ...withCatchUp(client, catchUp), encryptionStatus }
+  }
+
   it.effect("does not raise a finished store", () =>
     Effect.gen(function* () {
-      const levels = yield* levelsAfter(true, (client) => {
-        let isBehind = true
-        const catchUp = Effect.suspend(() => {
-          isBehind = false
-          return client.call("CatchUp")
-        })
-        const encryptionStatus = Effect.map(client.encryptionStatus, ({ rewrite, ...status }) =>
-          isBehind ? status : { ...status, rewrite: rewrite! }
-        )
-        return { ...withCatchUp(client, catchUp), encryptionStatus }
-      })
-      expect(levels).toEqual([12, 12, 12])
+      expect(yield* levelsAfter(true, behind)).toEqual([12, 12, 12])
     })
+  )
+
+  it.effect("warns of no raise in a finished store", () =>
+    Effect.gen(function* () {
+      const { follower } = yield* upgradedCluster(true)
+      const check = withClient((client) =>
+        EncryptionChecks.begin("operator", behind(client)).check("level")
+      )
+      expect(yield* Effect.provide(check, follower)).toEqual([])
+    }).pipe(Effect.scoped, Effect.provide([kek(), Logger.layer([])]), (test) =>
+      inTime(test, 200_000)
+    )
   )
 
   it.effect(
