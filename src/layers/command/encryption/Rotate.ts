@@ -19,10 +19,10 @@ import * as Audit from "./Audit.ts"
 import * as Rewrite from "./Rewrite.ts"
 
 const announcement = `This replaces both data keys, encrypts all data again, and deletes the old keys. Access files keep working.
-If a data key may have leaked, run \`sealog access renew-key\` first.`
+If a data key may have leaked, run \`sealog access renew-key\` first, and give every client the new fingerprint.`
 
 const stepTexts = {
-  rotate: "activating the new keys, unless an earlier run has",
+  rotate: "activating the new keys",
   rewrite: "encrypting all data again, on one member at a time",
   scrub: "dropping the log entries under the old keys",
   retire: "checking that the old keys encrypt nothing, and deleting them"
@@ -36,12 +36,12 @@ const show = (client: Client, event: Exclude<RotateDataKeys.Event, CopyProgress>
 
 const keptTextOf = ({ clients, keyId }: RotateDataKeys.Result["keptKeys"][number]): string =>
   clients === undefined
-    ? `key ${keyId} encrypts nothing, and stays because the cluster's fingerprint derives from it`
-    : `key ${keyId} encrypts nothing, and stays because the access files of ${clients.join(", ")} may still have its fingerprint`
+    ? `key ${keyId} encrypts nothing, and stays because the cluster's fingerprint derives from it; \`sealog access renew-key\` would replace that fingerprint`
+    : `key ${keyId} encrypts nothing, and stays because the access files of ${clients.join(", ")} may still have its fingerprint; give them the new one, let each connect once, and run \`sealog encryption retire-dek ${keyId}\``
 
 export const textOf = (result: RotateDataKeys.Result): string =>
   [
-    ...(result.wasResumed ? [`resumed the rotation that began at index ${result.begunIndex}`] : []),
+    ...(result.wasResumed ? ["finished a rotation that an earlier run had begun"] : []),
     `storage key ${result.storageKeyId} and raft key ${result.raftKeyId} are active, and no old key encrypts anything`,
     ...result.retiredKeyIds.map((keyId) => `key ${keyId} is deleted`),
     ...result.keptKeys.map(keptTextOf)

@@ -40,5 +40,5 @@ it("the answer says that it has resumed, and names the clients that need an old 
   const keys = { storageKeyId: 3, raftKeyId: 4, keptKeys: [{ keyId: 1, clients: ["a", "b"] }] }
   expect(
     Rotate.textOf({ begunIndex: 9, wasResumed: true, retiredKeyIds: [], ...keys } as never)
-  ).toMatch(/^resumed the rotation that began at index 9\n.*\nkey 1 .* access files of a, b may/)
+  ).toMatch(/^finished a rotation that .*\n.*\nkey 1 .* access files of a, b may.*retire-dek 1`$/)
 })
