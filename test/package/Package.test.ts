@@ -4,10 +4,12 @@
  * linked, and only what package.json declares. One build and one pack serve all tests of this file.
  * `npm install git+…` is compared with that package.
  */
+
 import { existsSync, globSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs"
 import { tmpdir } from "node:os"
 import { basename, dirname, join } from "node:path"
 import { afterAll, beforeAll, describe, expect, it } from "vitest"
+import * as ProgramRun from "../../scripts/processes/ProgramRun.ts"
 import * as LoadWarnings from "../support/LoadWarnings.ts"
 import * as Manual from "../support/Manual.ts"
 import * as Consumer from "./Consumer.ts"
@@ -231,10 +233,12 @@ describe("the npm package", () => {
 
   it("leaves the compile cache out of the tarball, and a secret out of the cache", async () => {
     const kekFile = join(folder, "kek")
-    const main = join(source, "dist/main.js")
-    expect((await node(main, "kek", "generate", "--out", kekFile)).code).toBe(0)
+    // `node` would move the cache elsewhere, with NODE_COMPILE_CACHE.
+    const sealog = (...words: ReadonlyArray<string>) =>
+      ProgramRun.run(process.execPath, [join(source, "dist/main.js"), ...words])
+    expect((await sealog("kek", "generate", "--out", kekFile)).code).toBe(0)
     const line = ["kv", "put", "canary-name", "canary-value", "--endpoint", join(folder, "SOCKET")]
-    expect((await node(main, ...line)).stderr).toContain("EndpointUnreachable")
+    expect((await sealog(...line)).stderr).toContain("EndpointUnreachable")
     const cached = globSync("dist/command/cache/*/*", { cwd: source })
     const bytes = Buffer.concat(cached.map((path) => readFileSync(join(source, path))))
     const texts = ["EndpointUnreachable", "canary-", readFileSync(kekFile)]
