@@ -6,6 +6,7 @@
  * balancer. A node gets no grace period if its peers reject its connections. Proof: `Readiness.test.ts`.
  */
 import * as Schema from "effect/Schema"
+import * as PrintableText from "../PrintableText.ts"
 import * as DiskWait from "./DiskWait.ts"
 import type { Halt } from "./Halt.ts"
 
@@ -17,6 +18,10 @@ export const Unready = Schema.Struct({
   detail: Schema.String
 })
 export type Unready = typeof Unready.Type
+
+/** Returns the line with which a probe answers. */
+export const textOf = ({ detail, reason }: Unready): string =>
+  PrintableText.inLine(`${reason}: ${detail}`)
 
 /** The facts about a node that determine whether it is ready. */
 export interface Standing {

@@ -6,7 +6,7 @@
  * `NodeStatus` shows no problem.
  * Proof: `test/layers/telemetry/NodeHealth.test.ts`, `test/e2e/Readiness.test.ts`.
  */
-import type { Unready } from "../../domain/engine/Readiness.ts"
+import { textOf, type Unready } from "../../domain/engine/Readiness.ts"
 import * as PrintableText from "../../domain/PrintableText.ts"
 import { type NodeStatus, unreadyOf } from "../../services/node/NodeStatus.ts"
 
@@ -19,7 +19,7 @@ export interface Verdict {
 const good: Verdict = { isGood: true, text: "ok" }
 const bad = (text: string): Verdict => ({ isGood: false, text: PrintableText.inLine(text) })
 
-/** The mutable health state of the node. Each `sealog serve` process has one instance. */
+/** The mutable health state of the node. Each `sealog serve` and each embedded node has one instance. */
 export class NodeHealth {
   private waitsFor: string | undefined = undefined
   private node: NodeStatus["Service"] | undefined = undefined
@@ -60,7 +60,7 @@ export class NodeHealth {
 
   readiness(): Verdict {
     const { unready } = this
-    if (unready !== undefined) return bad(`${unready.reason}: ${unready.detail}`)
+    if (unready !== undefined) return { isGood: false, text: textOf(unready) }
     if (this.isStopping) return bad("stopping")
     if (this.isStandby) return bad("standby")
     if (this.isServing) return good

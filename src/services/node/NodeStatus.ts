@@ -2,9 +2,18 @@
 import * as Context from "effect/Context"
 import type * as Effect from "effect/Effect"
 import type { NodeStatus as Shape } from "../../domain/api/AdminApi.ts"
+import { textOf } from "../../domain/engine/Readiness.ts"
 
 /** The fields of the status that a node keeps in memory, and that a request may need. */
 type Brief = Pick<Shape, "appliedIndex" | "leader" | "level" | "memberId">
+
+/** The answer to a readiness probe. */
+export interface NodeReadiness {
+  /** Whether you should send requests to this node. */
+  readonly isReady: boolean
+  /** The line that `/readyz` answers: `ok`, or why the node is not ready. */
+  readonly reason: string
+}
 
 /** Reports this node's identity, role and position in the log, as `sealog status` shows them. */
 export class NodeStatus extends Context.Service<
@@ -16,11 +25,21 @@ export class NodeStatus extends Context.Service<
     readonly unready?: () => Shape["unready"]
     /** Returns a few fields without the cost of `read`. Only a test double may omit it. */
     readonly brief?: () => Brief
+    /** Returns the answer of `/readyz`. If a layer omits it, the field `unready` alone decides. */
+    readonly readiness?: () => NodeReadiness
   }
 >()("sealog/NodeStatus") {
   /** The current status of this node. */
   static readonly status: Effect.Effect<Shape, never, NodeStatus> = NodeStatus.useSync((node) =>
     node.read()
+  )
+  /** Whether this node is ready for requests, and why not, as `/readyz` of `sealog serve` answers. */
+  static readonly readiness: Effect.Effect<NodeReadiness, never, NodeStatus> = NodeStatus.useSync(
+    (node) => {
+      if (node.readiness !== undefined) return node.readiness()
+      const unready = unreadyOf(node)
+      return { isReady: unready === undefined, reason: unready ? textOf(unready) : "ok" }
+    }
   )
 }
 

@@ -60,6 +60,7 @@ describe("the package exports a named type for", () => {
     expectTypeOf<AnswersOf<Required<Public.NodeStatus["Service"]>>>().toEqualTypeOf<{
       readonly read: Public.NodeStatusAnswer
       readonly unready: Public.NodeStatusAnswer["unready"]
+      readonly readiness: Public.NodeReadiness
       readonly brief: Pick<
         Public.NodeStatusAnswer,
         "appliedIndex" | "leader" | "level" | "memberId"

@@ -2,11 +2,11 @@
  * Waits until a node that has just started has caught up with a leader. Until then, the node adds nothing to
  * the majority. If `/readyz` passed earlier, a supervisor could stop the next member, and writes would stop.
  *
- * Proof: `test/layers/command/CatchUp.test.ts`, `test/e2e/Readiness.test.ts`.
+ * Proof: `test/layers/node/CatchUp.test.ts`, `test/e2e/Readiness.test.ts`.
  */
 import * as Effect from "effect/Effect"
 import * as Schedule from "effect/Schedule"
-import type { RaftEngine } from "../../../services/engine/RaftEngine.ts"
+import type { RaftEngine } from "../../services/engine/RaftEngine.ts"
 
 const pauseMillis = 100
 
