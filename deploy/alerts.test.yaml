@@ -32,6 +32,35 @@ tests:
               summary: The disk of n1 completes no write
               do: Check that disk. With --database, start a standby, which then takes over.
       - { eval_time: 2m15s, alertname: SealogDiskHangs }
+  # The ranges of n1 are slow, and a tenth of them fail. Its gets are fast, and n2 only denies requests.
+  - interval: 1m
+    input_series:
+      - { series: 'sealog_request_seconds_bucket{job="sealog",node="n1",kind="range",le="0.5"}', values: 0+10x15 }
+      - { series: 'sealog_request_seconds_bucket{job="sealog",node="n1",kind="range",le="1"}', values: 0+100x15 }
+      - { series: 'sealog_request_seconds_bucket{job="sealog",node="n1",kind="range",le="+Inf"}', values: 0+100x15 }
+      - { series: 'sealog_request_seconds_bucket{job="sealog",node="n1",kind="get",le="0.5"}', values: 0+100x15 }
+      - { series: 'sealog_request_seconds_bucket{job="sealog",node="n1",kind="get",le="+Inf"}', values: 0+100x15 }
+      - { series: 'sealog_requests_total{job="sealog",node="n1",kind="range",outcome="ok"}', values: 0+90x15 }
+      - { series: 'sealog_requests_total{job="sealog",node="n1",kind="range",outcome="failed"}', values: 0+10x15 }
+      - { series: 'sealog_requests_total{job="sealog",node="n2",kind="get",outcome="denied"}', values: 0+10x15 }
+      - { series: 'sealog_requests_total{job="sealog",node="n2",kind="get",outcome="failed"}', values: 0x15 }
+    alert_rule_test:
+      - { eval_time: 9m, alertname: SealogSlowRequests }
+      - { eval_time: 9m, alertname: SealogRequestsFail }
+      - eval_time: 14m
+        alertname: SealogSlowRequests
+        exp_alerts:
+          - exp_labels: { severity: warning, job: sealog, node: n1, kind: range }
+            exp_annotations:
+              summary: The 99th percentile of range requests on n1 is above 0.5 s
+              do: Find the clients with the most requests and bytes on the dashboard, and read RequestSlow in the node's log.
+      - eval_time: 14m
+        alertname: SealogRequestsFail
+        exp_alerts:
+          - exp_labels: { severity: warning, job: sealog, node: n1 }
+            exp_annotations:
+              summary: More than 5 % of the requests on n1 fail
+              do: Run `sealog status`, and read the node's log. The dashboard shows which clients send the most requests.
   # The journal of n1 stalls for a moment.
   - interval: 15s
     input_series:

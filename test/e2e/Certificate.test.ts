@@ -98,6 +98,20 @@ describe("a node that is monitored from another machine", () => {
       expect(byName.status).toBe(200)
       yield* done("status", "--access", of("watcher"))
 
+      for (const role of ["read", "write"]) {
+        const grant = ["--role", role, "--prefix", "app/", "--out", of(role)]
+        yield* done("access", "add", role, ...grant, ...socket)
+        yield* done("access", "pem", of(role), "--out", of(`${role}.pem`))
+        yield* sealog("kv", "get", "app/name", "--access", of(role))
+        const { text } = yield* ask("/metrics", { own: readFileSync(of(`${role}.pem`), "utf8") })
+        expect(text).toContain("sealog_requests_total{")
+        expect(text).not.toContain("client=")
+      }
+      const { text } = yield* ask("/metrics", { own })
+      const ofReader = ["sealog_client_requests_total", { client: "read" }] as const
+      expect(PrometheusText.valueOf(PrometheusText.parse(text), ...ofReader)).toBe(1)
+      expect(text).not.toContain("app/")
+
       yield* done("access", "remove", "watcher", ...socket)
       expect(yield* ask("/metrics", { own })).toMatchObject({ status: 403 })
       yield* node.said(/event=RequestDenied request="GET \/metrics" caller=/)

@@ -5,6 +5,7 @@ import { join } from "node:path"
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as PlainClient from "../../scripts/processes/PlainClient.ts"
+import * as ProcessCluster from "../support/ProcessCluster.ts"
 import * as Process from "../support/ProcessSealog.ts"
 import * as PrometheusText from "../support/PrometheusText.ts"
 
@@ -72,6 +73,23 @@ describe("sealog serve --metrics-listen", () => {
         assert.strictEqual((yield* fetched(ready.metrics, path, method)).status, status, path)
       }
       assert.strictEqual((yield* stop(node, "SIGTERM")).code, 0)
+    })
+  )
+
+  it.live("counts a write that a follower forwards only at the follower", () =>
+    Effect.gen(function* () {
+      const places = yield* ProcessCluster.places(3)
+      const flags = [...ProcessCluster.bootstrapFlags(places), "--metrics-listen", "127.0.0.1:0"]
+      const nodes = yield* ProcessCluster.serveAll(places, () => flags)
+      for (const { listen } of places) {
+        const { code, stderr } = yield* Process.sealog("kv", "put", "k", "1", "--endpoint", listen)
+        assert.strictEqual(code, 0, stderr)
+      }
+      for (const node of nodes) {
+        const metrics = yield* scraped(JSON.parse(node.readyLine).metrics)
+        const labels = { kind: "put", outcome: "ok" }
+        assert.strictEqual(PrometheusText.valueOf(metrics, "sealog_requests_total", labels), 1)
+      }
     })
   )
 

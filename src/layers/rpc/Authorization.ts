@@ -28,6 +28,7 @@ import { NotLeader } from "../../domain/engine/Errors.ts"
 import { AccessDenied } from "../../domain/grants/Errors.ts"
 import { AccessAdmin } from "../../services/administration/AccessAdmin.ts"
 import { NodeConfig } from "../../services/node/NodeConfig.ts"
+import type { NodeStatus } from "../../services/node/NodeStatus.ts"
 import { RequestCaller } from "../../services/rpc/RequestCaller.ts"
 import { Telemetry } from "../../services/telemetry/Telemetry.ts"
 import * as WriteDeadline from "../runtime/WriteDeadline.ts"
@@ -39,6 +40,8 @@ import { type ClientQuotas, makeInFlightLimit } from "./ClientQuotas.ts"
 import { ConnectionKind } from "./ConnectionKind.ts"
 import * as DeniedRequests from "./DeniedRequests.ts"
 import { type CallerRequest, judge, refusalFails, whileAllowed } from "./PermissionGuard.ts"
+import * as RequestMeter from "./RequestMeter.ts"
+import * as Requests from "./Requests.ts"
 import * as UnknownClients from "./UnknownClients.ts"
 
 type Handler<E> = Effect.Effect<SuccessValue, E>
@@ -55,6 +58,8 @@ const make = Effect.gen(function* () {
   const countRequest = yield* makeInFlightLimit
   const logDenial = yield* DeniedRequests.make
   const withAccessLog = yield* AccessLog
+  const meter = yield* RequestMeter.make
+  const isFromPeer = yield* Requests.makeIsFromPeer
 
   /**
    * Runs the handler if the request is allowed. If the caller loses access while the handler runs, the
@@ -137,17 +142,20 @@ const make = Effect.gen(function* () {
       const incoming = { caller, request, payload }
       const handler = withAccessLog?.(tracked, incoming, headers) ?? tracked
       const counted = countRequest(incoming)
+      const isMetered = !isFromPeer(isFromMember, headers)
       if (typeof counted !== "function") {
-        return Schema.is(rpc.errorSchema)(counted)
+        const refusal = Schema.is(rpc.errorSchema)(counted)
           ? Effect.fail(counted as never)
           : Effect.die(counted)
+        return isMetered ? meter.wrap(refusal, incoming) : refusal
       }
       fiber.addObserver(counted)
-      const response = gate(
+      const gated = gate(
         caller,
         () => serve(handler, incoming, isFromMember),
         () => sendElsewhere(rpc, ForwardedHeader.name in headers)
       )
+      const response = isMetered ? meter.wrap(gated, incoming) : gated
       if (Operations.find(request)?.takes !== "write") return response
       const timeoutMillis = TimeoutHeader.decode(headers[TimeoutHeader.name], proposalTimeoutMillis)
       const deadline = WriteDeadline.ofRemote(fiber, timeoutMillis)
@@ -174,5 +182,5 @@ function sendElsewhere(rpc: Rpc.AnyWithProps, hasAddressee: boolean): Effect.Eff
 export const layer: Layer.Layer<
   AuthMiddleware,
   never,
-  AccessAdmin | ClientQuotas | NodeConfig | Telemetry
+  AccessAdmin | ClientQuotas | NodeConfig | NodeStatus | Telemetry
 > = Layer.effect(AuthMiddleware, make)

@@ -13,8 +13,9 @@ import type { Caller } from "../../domain/access/Caller.ts"
 import * as ForwardedHeader from "../../domain/api/ForwardedHeader.ts"
 import { NodeStopped, NotLeader } from "../../domain/engine/Errors.ts"
 import { AccessDenied } from "../../domain/grants/Errors.ts"
+import * as Level from "../../domain/level/Level.ts"
 import { ForwardedRequest } from "../../services/front/ForwardedRequest.ts"
-import { NodeStatus, unreadyOf } from "../../services/node/NodeStatus.ts"
+import { briefOf, NodeStatus, unreadyOf } from "../../services/node/NodeStatus.ts"
 import * as ClientChoice from "../../services/rpc/ClientChoice.ts"
 import { RequestCaller } from "../../services/rpc/RequestCaller.ts"
 import { ConnectionKind } from "./ConnectionKind.ts"
@@ -41,6 +42,18 @@ export const makeRefusalOf = Effect.gen(function* () {
   return (caller: Caller): NodeStopped | NotLeader | undefined =>
     drain.refusal() ?? (caller._tag === "Client" ? removal() : undefined)
 })
+
+/**
+ * Builds a function that returns whether another member has sent a request. Members without pins forward to
+ * the client port. With pins, the header could only hide a client.
+ */
+export const makeIsFromPeer = Effect.map(
+  NodeStatus,
+  (status) =>
+    (isMemberConnection: boolean, headers: Headers.Headers): boolean =>
+      isMemberConnection ||
+      (headers[ForwardedHeader.name] !== undefined && briefOf(status).level < Level.memberPins)
+)
 
 /**
  * Marks a request from another member as already forwarded, so that this node does not pass the request to

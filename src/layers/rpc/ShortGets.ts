@@ -23,6 +23,7 @@ import * as SharedTimeout from "../runtime/SharedTimeout.ts"
 import { AccessLog } from "./AccessLog.ts"
 import { makeInFlightLimit } from "./ClientQuotas.ts"
 import { RpcDrain } from "./Drain.ts"
+import * as RequestMeter from "./RequestMeter.ts"
 import * as Requests from "./Requests.ts"
 import * as ResponseBudget from "./ResponseBudget.ts"
 
@@ -42,7 +43,7 @@ export interface Connection {
   /** Sends the bytes only if nothing waits ahead of them. Returns whether it has sent them. */
   readonly tryWrite: (bytes: Uint8Array) => boolean
   /** Starts the frame on the ordinary way. */
-  readonly restart: (frame: Frame) => void
+  readonly restart: (frame: Frame & RequestMeter.Restarted) => void
 }
 
 /** The short way of one connection. */
@@ -56,8 +57,11 @@ export interface ShortGets {
 
 interface Get {
   readonly key: Uint8Array
-  /** Called once, unless the get is cancelled. `undefined` means that the batch has no answer for it. */
-  readonly settle: (answer: KvFrame.Answer) => void
+  /**
+   * Called once, unless the get is cancelled. `undefined` means that the batch has no answer for it. The gets
+   * of a batch share their readings of the clock.
+   */
+  readonly settle: (answer: KvFrame.Answer, atMillis: number) => void
 }
 
 /** Returns a function that opens the short way of a connection, or `undefined` if the node has none. */
@@ -67,7 +71,8 @@ export const make = Effect.gen(function* () {
   const { current, isClosed } = yield* AccessAdmin
   const startRefusalOf = yield* Requests.makeRefusalOf
   const countRequest = yield* makeInFlightLimit
-  const join = yield* makeBatches(together)
+  const meter = yield* RequestMeter.make
+  const join = yield* makeBatches(together, meter.now)
   const isAllowed = (caller: AccessPolicy.Caller, key: Uint8Array): boolean =>
     AccessPolicy.refusalOf(current(), caller, "KvGet", { key }) === undefined
 
@@ -87,7 +92,7 @@ export const make = Effect.gen(function* () {
       if (startRefusalOf(caller) !== undefined || !isAllowed(caller, key)) return false
       const release = countRequest({ caller, request: "KvGetAll", payload: frame })
       if (typeof release !== "function") return false
-      const settle = (answer: KvFrame.Answer): void => {
+      const settle = (answer: KvFrame.Answer, atMillis: number): void => {
         end()
         // Authorize again, because the caller may have lost access while the read waited.
         const isSent =
@@ -95,11 +100,14 @@ export const make = Effect.gen(function* () {
           answer.length <= answerBytesMax &&
           isAllowed(caller, key) &&
           tryWrite(DirectMessage.encode({ _tag: "Answers", id, answers: [answer] }))
-        if (isSent) return
+        if (isSent) {
+          meter.countGet(caller, answer, atMillis - arrivedAtMillis)
+          return
+        }
         detoursLeft = detourCount
-        restart(frame)
+        restart({ ...frame, arrivedAtMillis })
       }
-      const leave = join({ key, settle }, withExpiry)
+      const { arrivedAtMillis, leave } = join({ key, settle }, withExpiry)
       const end = (): void => {
         waiting.delete(id)
         release()
@@ -107,6 +115,7 @@ export const make = Effect.gen(function* () {
       waiting.set(id, () => {
         end()
         leave()
+        meter.countGet(caller, undefined, meter.now() - arrivedAtMillis)
       })
       return true
     }
@@ -123,11 +132,12 @@ export const make = Effect.gen(function* () {
 
 interface Batch {
   readonly gets: Set<Get>
+  readonly arrivedAtMillis: number
   readonly fiber: Fiber.Fiber<unknown, unknown>
 }
 
-/** Returns a function that adds a get to the next batch, and returns the function that removes it again. */
-const makeBatches = Effect.fnUntraced(function* (together: Together) {
+/** Returns a function that adds a get to the next batch. Its `leave` removes the get again. */
+const makeBatches = Effect.fnUntraced(function* (together: Together, now: () => number) {
   const drain = yield* RpcDrain
   const { counters } = yield* Telemetry
   const timeoutOrElse = yield* SharedTimeout.make(waitMillisMax)
@@ -156,33 +166,38 @@ const makeBatches = Effect.fnUntraced(function* (together: Together) {
         if (answers === undefined) return
         // The store has counted the whole batch as one read.
         counters.reads += all.length - 1
-        for (const [at, get] of all.entries()) if (gets.delete(get)) get.settle(answers[at])
+        const atMillis = now()
+        for (const [at, get] of all.entries())
+          if (gets.delete(get)) get.settle(answers[at], atMillis)
       })
     })
   const start = (withExpiry: boolean): Batch => {
     const gets = new Set<Get>()
     const restartRest = Effect.sync(() => {
       close(gets, withExpiry)
-      for (const get of gets) if (gets.delete(get)) get.settle(undefined)
+      for (const get of gets) if (gets.delete(get)) get.settle(undefined, now())
     })
     const serving = Effect.andThen(
       Effect.yieldNow,
       ResponseBudget.answering(read(gets, withExpiry))
     )
-    const batch = { gets, fiber: runFork(drain.count(Effect.ensuring(serving, restartRest))) }
+    const arrivedAtMillis = now()
+    const fiber = runFork(drain.count(Effect.ensuring(serving, restartRest)))
+    const batch = { arrivedAtMillis, fiber, gets }
     open.set(withExpiry, batch)
     return batch
   }
 
-  return (get: Get, withExpiry: boolean): (() => void) => {
-    const { fiber, gets } = open.get(withExpiry) ?? start(withExpiry)
+  return (get: Get, withExpiry: boolean) => {
+    const { arrivedAtMillis, fiber, gets } = open.get(withExpiry) ?? start(withExpiry)
     gets.add(get)
     if (gets.size === batchCountMax) close(gets, withExpiry)
-    return () => {
+    const leave = (): void => {
       gets.delete(get)
       if (gets.size > 0) return
       close(gets, withExpiry)
       fiber.interruptUnsafe()
     }
+    return { arrivedAtMillis, leave }
   }
 })

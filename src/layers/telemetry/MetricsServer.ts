@@ -9,6 +9,8 @@
  * 1. Neither an unauthorized caller nor a web page can read the metrics.
  * 2. A request for the metrics must not delay a shutdown.
  * 3. A health check must be answered even while other callers hold connections open.
+ * 4. A team must not learn the names or the load of other clients. So the series with the label `client` need
+ *    a role without keys. On a port without authentication, they need the node's own account or root.
  *
  * Proof: `test/layers/telemetry/MetricsServer.test.ts`, `test/e2e/Metrics.test.ts`,
  * `test/e2e/Certificate.test.ts`.
@@ -27,6 +29,7 @@ import * as HttpServer from "effect/http/HttpServer"
 import * as HttpServerRequest from "effect/http/HttpServerRequest"
 import * as HttpServerResponse from "effect/http/HttpServerResponse"
 import * as Layer from "effect/Layer"
+import * as Metric from "effect/Metric"
 import * as PrometheusMetrics from "effect/observability/PrometheusMetrics"
 import { ListenFailure, mayBeBehindMessage } from "../../domain/api/Errors.ts"
 import * as Endpoint from "../../domain/Endpoint.ts"
@@ -37,6 +40,7 @@ import * as NodeKey from "../../domain/peer/NodeKey.ts"
 import * as HttpConnections from "../socket/HttpConnections.ts"
 import * as HttpHost from "../socket/HttpHost.ts"
 import * as HttpMethods from "../socket/HttpMethods.ts"
+import * as LoopbackOwner from "../socket/LoopbackOwner.ts"
 import * as NodeTls from "../socket/NodeTls.ts"
 import type { ServerKeys } from "../socket/ServerKeys.ts"
 import type { NodeHealth, Verdict } from "./NodeHealth.ts"
@@ -59,6 +63,8 @@ export interface Guard {
    * caller's public key. `hostName` is the name that the caller used to reach the node.
    */
   readonly refusalOf: (pin: Pin | undefined, hostName: string) => Effect.Effect<Refusal | undefined>
+  /** Whether a caller that may read the metrics also gets the series of each client. */
+  readonly maySeeClients: (pin: Pin) => boolean
 }
 
 /** With `mayBeBehind`, this node cannot tell yet whether the caller has a grant. */
@@ -83,7 +89,7 @@ export const serve = Effect.fnUntraced(function* (
   HttpConnections.limit(server, { countMax: connectionsMax, answersAtOnce: true })
   const http = NodeHttpServer.layer(() => server, { host, port })
   const routes = isOpen
-    ? routesOf(health, unlessForeign(metricsResponse))
+    ? routesOf(health, unlessForeign(openMetrics(yield* LoopbackOwner.Current)))
     : routesOf(withoutDetails(health), guardedMetrics(guard))
   const serving = HttpRouter.serve(routes, { disableLogger: true, disableListenLog: true })
   const services = yield* Layer.build(Layer.provideMerge(serving, http)).pipe(
@@ -95,9 +101,21 @@ export const serve = Effect.fnUntraced(function* (
   return { address: { host, port: address.port } } satisfies MetricsServer
 })
 
-const metricsResponse = Effect.map(PrometheusMetrics.format(), (body) =>
-  HttpServerResponse.text(body, { contentType: "text/plain; version=0.0.4; charset=utf-8" })
-)
+const textWithoutClients = Effect.flatMap(Metric.MetricRegistry, (registry) => {
+  const rest = [...registry].filter(([, { attributes }]) => attributes?.client === undefined)
+  return Effect.provideService(PrometheusMetrics.format(), Metric.MetricRegistry, new Map(rest))
+})
+
+const metricsResponse = (showsClients: boolean) =>
+  Effect.map(showsClients ? PrometheusMetrics.format() : textWithoutClients, (body) =>
+    HttpServerResponse.text(body, { contentType: "text/plain; version=0.0.4; charset=utf-8" })
+  )
+
+const openMetrics = (ownerOf: LoopbackOwner.Lookup) =>
+  Effect.flatMap(HttpServerRequest.HttpServerRequest, (request) => {
+    const { socket } = NodeHttpServerRequest.toIncomingMessage(request)
+    return Effect.flatMap(ownerOf(socket), (owner) => metricsResponse(owner === "own"))
+  })
 
 const textResponse = (line: string, status: number) =>
   HttpServerResponse.text(`${line}\n`, { status, contentType: "text/plain; charset=utf-8" })
@@ -110,14 +128,14 @@ const unlessForeign = <E, R>(answer: Effect.Effect<HttpServerResponse.HttpServer
       : answer
   )
 
-const guardedMetrics = ({ refusalOf }: Guard) =>
+const guardedMetrics = ({ maySeeClients, refusalOf }: Guard) =>
   Effect.flatMap(HttpServerRequest.HttpServerRequest, (request) => {
     const { socket } = NodeHttpServerRequest.toIncomingMessage(request)
     const secure = socket as TLSSocket & { readonly servername?: string | false }
     const certificate = secure.getPeerX509Certificate()
     const pin = certificate && NodeKey.pinOfCertificate(certificate)
     return Effect.flatMap(refusalOf(pin, secure.servername || ""), (refusal) => {
-      if (refusal === undefined) return metricsResponse
+      if (refusal === undefined) return metricsResponse(pin !== undefined && maySeeClients(pin))
       return Effect.succeed(
         refusal === "mayBeBehind"
           ? textResponse(mayBeBehindMessage("this node"), 503)

@@ -5,12 +5,15 @@ import { connect, type Socket } from "node:net"
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
+import * as Metric from "effect/Metric"
 import * as Scope from "effect/Scope"
 import type { Unready } from "../../../src/domain/engine/Readiness.ts"
 import { AccessDenied } from "../../../src/domain/grants/Errors.ts"
+import * as LoopbackOwner from "../../../src/layers/socket/LoopbackOwner.ts"
 import * as MetricsServer from "../../../src/layers/telemetry/MetricsServer.ts"
 import { NodeHealth } from "../../../src/layers/telemetry/NodeHealth.ts"
 import type { NodeStatus } from "../../../src/services/node/NodeStatus.ts"
+import { withRegistry } from "../../support/Scraping.ts"
 
 const loopback = { host: "127.0.0.1", port: 0 }
 
@@ -37,7 +40,8 @@ const asked = (
 const guard: MetricsServer.Guard = {
   isNeededLocally: false,
   keys: { shown: undefined, asked: (_, done) => done(null) },
-  refusalOf: () => assert.fail("somebody on this machine was judged")
+  refusalOf: () => assert.fail("somebody on this machine was judged"),
+  maySeeClients: () => assert.fail("somebody on this machine was judged")
 }
 
 const served = (health: NodeHealth) => MetricsServer.serve(loopback, health, guard)
@@ -88,6 +92,23 @@ const heldConnections = ({ address }: MetricsServer.MetricsServer) =>
     ),
     MetricsServer.connectionsMax
   )
+
+describe("/metrics without authentication", () => {
+  it.live.each(["own", "other", "unknown"] as const)(
+    "shows the series of clients only to the node's own account, when the account is %s",
+    (owner) =>
+      Effect.gen(function* () {
+        yield* Metric.update(Metric.counter("of_all"), 1)
+        yield* Metric.update(Metric.counter("of_one", { attributes: { client: "billing" } }), 1)
+        const { text } = yield* answerTo(yield* served(node()), { path: "/metrics" })
+        assert.include(text, "of_all 1")
+        assert.strictEqual(text.includes("billing"), owner === "own")
+      }).pipe(
+        Effect.provideService(LoopbackOwner.Current, () => Effect.succeed(owner)),
+        withRegistry
+      )
+  )
+})
 
 describe("/healthz", () => {
   it.live("returns 200 while the node runs, even if the node is not ready", () =>

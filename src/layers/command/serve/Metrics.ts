@@ -13,6 +13,7 @@ import * as Semaphore from "effect/Semaphore"
 import * as AccessPolicy from "../../../domain/access/AccessPolicy.ts"
 import * as Operations from "../../../domain/api/Operations.ts"
 import type * as Endpoint from "../../../domain/Endpoint.ts"
+import { grantOf, usesKeys } from "../../../domain/grants/Access.ts"
 import { AccessDenied } from "../../../domain/grants/Errors.ts"
 import type { Pin } from "../../../domain/Ids.ts"
 import { AccessAdmin } from "../../../services/administration/AccessAdmin.ts"
@@ -86,7 +87,11 @@ export const make = Effect.fnUntraced(function* (options: Options) {
   const certificate = Option.getOrUndefined(yield* Effect.serviceOption(ServerCertificate))
   const health = new NodeHealth()
   let node:
-    | { readonly key: ClusterKey["Service"]; readonly judge: MetricsServer.Guard["refusalOf"] }
+    | {
+        readonly key: ClusterKey["Service"]
+        readonly judge: MetricsServer.Guard["refusalOf"]
+        readonly access: AccessAdmin["Service"]
+      }
     | undefined
   const guard: MetricsServer.Guard = {
     isNeededLocally: metricsNeedAccess,
@@ -97,6 +102,10 @@ export const make = Effect.fnUntraced(function* (options: Options) {
     refusalOf: (pin, hostName) => {
       if (node !== undefined) return node.judge(pin, hostName)
       return pin === undefined ? Effect.succeed(notProven) : mayBeBehind
+    },
+    maySeeClients: (pin) => {
+      const grant = node && grantOf(node.access.current(), pin)
+      return grant !== undefined && !usesKeys(grant.role)
     }
   }
   const open = Effect.gen(function* () {
@@ -118,7 +127,7 @@ export const make = Effect.fnUntraced(function* (options: Options) {
      */
     opened: Effect.gen(function* () {
       health.opened(yield* NodeStatus)
-      node = { key: yield* ClusterKey, judge: yield* makeAccessCheck }
+      node = { key: yield* ClusterKey, judge: yield* makeAccessCheck, access: yield* AccessAdmin }
     })
   }
 })
