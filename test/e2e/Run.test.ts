@@ -37,6 +37,23 @@ it.live(
     })
 )
 
+it.live("`sealog run` lets a later prefix override an earlier one, and names an empty prefix", () =>
+  Effect.gen(function* () {
+    const { at, put } = yield* served
+    yield* put("own/PASSWORD", "own")
+    yield* put("DB/HOST", "db")
+    const prefixes = ["app/DB/", "none/", "app/own/"].flatMap((text) => ["--prefix", text])
+    const script = 'echo "$HOST $PASSWORD"'
+    expect(
+      yield* Process.sealogProcess("run", ...at, ...prefixes, "sh", "-c", script)
+    ).toMatchObject({
+      code: 0,
+      stdout: "db own\n",
+      stderr: 'sealog: no key has the prefix "none/"; using the other prefixes\n'
+    })
+  })
+)
+
 it.live("`sealog run` passes on each signal, and lets the command choose the exit code", () =>
   Effect.gen(function* () {
     const { run } = yield* served
@@ -80,7 +97,7 @@ it.live("`sealog run` exits as a shell does if the command is killed or cannot s
 )
 
 it.live(
-  "`sealog run` starts no command unless it gets exactly one --prefix, with keys that are allowed as environment variables",
+  "`sealog run` starts no command unless it gets valid flags and a --prefix, with keys that are allowed as environment variables",
   () =>
     Effect.gen(function* () {
       const { at, put } = yield* served
@@ -88,7 +105,11 @@ it.live(
       for (const [flags, sentence] of [
         [[], /--prefix/],
         [["--prefix", ""], /not empty/],
-        [["--prefix", "app/DB/", "--prefix", "other/"], /--prefix/],
+        [["--prefix", "app/DB/", "--prefix", ""], /not empty/],
+        [["--prefix", "a/", "--prefix", "b/"], /"a\/" or the prefix "b\/".*PrefixEmpty/],
+        [["--prefix", "app/DB/", "--grace", "1s"], /add --watch.*GraceWithoutWatch/],
+        [["--prefix", "app/DB/", "--watch", "--grace", "soon"], /--grace.*a duration such as/],
+        [["--prefix", "other/", "--watch"], /PrefixEmpty/],
         [["--prefix", "other/"], /PrefixEmpty/],
         [["--prefix", "app/", "--override"], /VariableRefused/]
       ] as const) {

@@ -1,5 +1,5 @@
 /**
- * Lets Effect's `Config` read the keys of a prefix. The keys are read once, at one revision, so a program
+ * Lets Effect's `Config` read the keys of one or several prefixes. The keys are read together, so a program
  * never combines an old user name with a new password.
  * Proof: `test/layers/operations/SealogConfigProvider.test.ts`.
  */
@@ -14,8 +14,11 @@ import * as WholePrefix from "./WholePrefix.ts"
 
 /** Selects the keys of a provider. */
 export interface Options {
-  /** With the prefix `app/`, the path `["db", "host"]` reads `app/db/host`, or else `app/db_host`. */
-  readonly prefix: string
+  /**
+   * With the prefix `app/`, the path `["db", "host"]` reads `app/db/host`, or else `app/db_host`. In a list,
+   * a later prefix overrides an earlier one, key by key.
+   */
+  readonly prefix: string | ReadonlyArray<string>
   /** By default, an empty value counts as missing, as it does in Effect's own providers. */
   readonly preserveEmptyStrings?: boolean | undefined
 }
@@ -29,28 +32,29 @@ interface Tree {
 const warnOnce = WarnOnce.make()
 
 /**
- * Reads the prefix, which may hold up to 4 MiB, and returns a provider of those values. To see later writes,
+ * Reads each prefix, which may hold up to 4 MiB, and returns a provider of those values. To see later writes,
  * run this Effect again. If the read fails, the `cause` of the `SourceError` is the store's error.
  */
 export const make = Effect.fnUntraced(function* (
   options: Options
 ): Effect.fn.Return<ConfigProvider.ConfigProvider, ConfigProvider.SourceError, KvStore> {
   const store = yield* KvStore
-  const settings = yield* Effect.mapError(
-    WholePrefix.read(store, ByteArguments.of(options.prefix, "prefix")),
+  const prefixes = [options.prefix].flat().map((prefix) => ByteArguments.of(prefix, "prefix"))
+  const groups = yield* Effect.mapError(
+    WholePrefix.readAll(store, prefixes),
     (cause) => new ConfigProvider.SourceError({ message: cause.message, cause })
   )
-  const prefix = JSON.stringify(options.prefix)
-  if (settings.length === 0) {
-    yield* warnOnce(
-      store,
-      `no key has the prefix ${prefix}; check the prefix and the cluster's address`
-    )
-  } else if (settings.some(({ name }) => name.toString().startsWith("/"))) {
-    yield* warnOnce(store, `a key has a / after the prefix ${prefix}; add the / to the prefix`)
+  if (groups.length === 0) yield* warnOnce(store, "the list of prefixes is empty; add a prefix")
+  for (const { prefix, settings } of groups) {
+    const quoted = WholePrefix.quoted(prefix)
+    if (settings.length === 0) {
+      yield* warnOnce(store, `no key has ${quoted}; check the prefix and the cluster's address`)
+    } else if (settings.some(({ name }) => name.toString().startsWith("/"))) {
+      yield* warnOnce(store, `a key has a / after ${quoted}; add the / to the prefix`)
+    }
   }
   // No path leads to a key that is not text.
-  const named = settings.filter(({ name }) => isUtf8(name))
+  const named = merge(groups).filter(({ name }) => isUtf8(name))
   const previous = yield* ConfigProvider.ConfigProvider
   return ConfigProvider.orElse(byPath(named, options), byVariable(named, options, previous))
 })
@@ -63,6 +67,22 @@ export const layer = (options: Options): Layer.Layer<never, ConfigProvider.Sourc
   ConfigProvider.layer(make(options))
 
 type Settings = ReadonlyArray<WholePrefix.Setting>
+
+/**
+ * An overridden key keeps its name and gets the later value, so that `db_host` also overrides `db/host` in a
+ * record. If two later keys compete, the overridden key is left out.
+ */
+function merge(groups: ReadonlyArray<WholePrefix.Group>): Settings {
+  const winners = WholePrefix.winnersOf(groups)
+  return groups.flatMap((group) =>
+    group.settings.flatMap((setting) => {
+      const winner = winners.get(WholePrefix.variableOf(setting.name.toString()))!
+      if (winner.group === group) return [setting]
+      if (winner.settings.length > 1) return []
+      return [{ name: setting.name, value: winner.settings[0]!.value }]
+    })
+  )
+}
 
 const notText = "is not UTF-8; store it in base64"
 

@@ -119,6 +119,76 @@ it.live(
     )
 )
 
+it.live(
+  "a later prefix overrides an earlier one key by key, in either spelling, and an empty prefix only warns",
+  () =>
+    withKeys(
+      {
+        "shared/db/host": "shared",
+        "shared/db/port": "1",
+        "shared/db/user": "shared",
+        "shared/LEVEL": "shared",
+        "shared/a_b": "shared",
+        "own/db_host": "own",
+        "own/db/port": "2",
+        "own/LEVEL": "",
+        "own/a-b": "3",
+        "own/a.b": "4"
+      },
+      Effect.gen(function* () {
+        const lines = new LogLines()
+        const provider = yield* Effect.provide(
+          SealogConfigProvider.make({ prefix: ["app/shared/", "app/none/", "app/own/"] }),
+          Logger.layer([lines.logger])
+        )
+        const db = Config.schema(Schema.Record(Schema.String, Schema.String), "db")
+        expect(yield* db.parse(provider)).toEqual({ host: "own", port: "2", user: "shared" })
+        expect(yield* Config.String("db_port").parse(provider)).toBe("2")
+        expect(yield* Config.withDefault(Config.String("LEVEL"), "default").parse(provider)).toBe(
+          "default"
+        )
+        expect((yield* Effect.flip(Config.String("a_b").parse(provider))).message).toContain(
+          "two keys"
+        )
+        expect(lines.all.map(({ message }) => message)).toEqual([
+          expect.stringContaining('no key has the prefix "app/none/"')
+        ])
+      })
+    )
+)
+
+it.live.each([
+  { prefixes: ["app/a/"], changes: 0, ranges: 1, result: "0" },
+  { prefixes: ["app/a/", "app/b/"], changes: 0, ranges: 4, result: "0,0" },
+  { prefixes: ["app/a/", "app/b/"], changes: 1, ranges: 6, result: "1,1" },
+  { prefixes: ["app/a/", "app/b/"], changes: 3, ranges: 10, result: "3,3" },
+  { prefixes: ["app/a/", "app/b/"], changes: 4, ranges: 10, result: "unsettled" }
+])(
+  "$prefixes are read until two passes agree, five times at most, if both change in $changes passes",
+  ({ changes, prefixes, ranges, result }) =>
+    withKeys(
+      { "a/x": "0", "b/x": "0" },
+      Effect.gen(function* () {
+        const store = yield* KvStore
+        let count = 0
+        // The settings change between the two ranges of a pass. Another key changes after every range.
+        const change = Effect.suspend(() => {
+          const pass = ++count / 2 + 0.5
+          const keys = count % 2 === 1 && pass <= changes ? ["app/a/x", "app/b/x"] : ["other"]
+          return Effect.orDie(Effect.forEach(keys, (key) => Kv.put(key, `${pass}`)))
+        }).pipe(Effect.provideService(KvStore, store))
+        const values = yield* WholePrefix.readAll(
+          { range: (options) => Effect.tap(store.range(options), change) },
+          prefixes.map((text) => Buffer.from(text))
+        ).pipe(
+          Effect.map((groups) => groups.map(({ settings }) => settings[0]!.value).join()),
+          Effect.catchTag("PrefixNotRead", ({ reason }) => Effect.succeed(reason))
+        )
+        expect([values, count]).toEqual([result, ranges])
+      })
+    )
+)
+
 it.live("the config provider fails if the keys under its prefix hold more than 4 MiB", () => {
   const value = new Uint8Array(Limits.mebibyte)
   return withKeys(
@@ -151,9 +221,9 @@ it.live(
           Config.schema(Schema.Struct({ HOST: Schema.String, PORT: Schema.Int }), "DB"),
           Config.schema(Schema.Struct({ IDS: Schema.Array(Schema.String) }))
         ])
-        const settings = yield* WholePrefix.read(yield* KvStore, Buffer.from(prefix))
+        const groups = yield* WholePrefix.readAll(yield* KvStore, [Buffer.from(prefix)])
         const env = yield* Effect.fromResult(
-          Variables.of(settings, { prefix, env: {}, override: false, allow: [] })
+          Variables.of(groups, { env: {}, override: false, allow: [] })
         )
         expect(yield* config.parse(yield* SealogConfigProvider.make({ prefix }))).toEqual(
           yield* config.parse(ConfigProvider.fromEnvRecord(env))

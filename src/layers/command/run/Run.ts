@@ -5,29 +5,32 @@
  * abort with a core dump, which would hold the values. Proof: `test/e2e/Run.test.ts`.
  */
 import type { ChildProcess } from "node:child_process"
+import * as Context from "effect/Context"
 import * as Argument from "effect/cli/Argument"
 import * as Command from "effect/cli/Command"
 import * as Flag from "effect/cli/Flag"
 import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
 import { KvStore } from "../../../services/requests/KvStore.ts"
+import { ClientTransport } from "../../client/ClientTransport.ts"
 import * as WholePrefix from "../../operations/WholePrefix.ts"
 import * as ChildExit from "../ChildExit.ts"
 import * as Client from "../Client.ts"
 import * as Flags from "../Flags.ts"
 import * as Keyboard from "../Keyboard.ts"
+import * as Output from "../Output.ts"
 import { CommandProcess } from "../Process.ts"
 import * as ProcessTree from "../ProcessTree.ts"
 import * as Signals from "../Signals.ts"
 import * as Variables from "./Variables.ts"
 
-class PrefixEmpty extends Data.TaggedError("PrefixEmpty") {
+class GraceWithoutWatch extends Data.TaggedError("GraceWithoutWatch") {
   override get message(): string {
-    return "the command was not started, because no key has this prefix; check --prefix and the cluster's address"
+    return "--grace applies only to the restarts of --watch; add --watch, or omit --grace"
   }
 }
 
-/** If `sealog` is killed, the command has this long between SIGTERM and SIGKILL. */
+/** At a restart, or if `sealog` is killed, the command has this long between SIGTERM and SIGKILL. */
 const graceSeconds = 10
 /** The exit codes of a POSIX shell. */
 const exitCodes = { notExecutable: 126, notFound: 127 } as const
@@ -50,12 +53,34 @@ const run = Effect.fnUntraced(function* (
   }
   yield* Effect.addFinalizer(() => Effect.sync(restoreSignals))
   const stop = Effect.sync(() => child?.kill())
-  yield* Effect.catchTag(ChildExit.wait(name, start, stop), "CommandNotRun", ({ cause }) => {
-    const exitCode =
-      exitCodes[name === "" || cause.code === "ENOENT" ? "notFound" : "notExecutable"]
-    return Effect.fail(new ChildExit.CommandNotRun({ name, cause, exitCode }))
-  })
+  yield* ChildExit.wait(name, start, stop)
 }, Effect.scoped)
+
+const withShellCode = ({ cause, name }: ChildExit.CommandNotRun): ChildExit.CommandNotRun => {
+  const exitCode = exitCodes[name === "" || cause.code === "ENOENT" ? "notFound" : "notExecutable"]
+  return new ChildExit.CommandNotRun({ name, cause, exitCode })
+}
+
+/** Returns a reading of the command's environment. It names a prefix on stderr when that becomes empty. */
+function makeReading(
+  store: KvStore["Service"],
+  prefixes: ReadonlyArray<Uint8Array>,
+  options: Variables.Options
+): Effect.Effect<NodeJS.ProcessEnv, Variables.Refusal | WholePrefix.ReadFailure> {
+  let reported = new Set<string>()
+  return Effect.gen(function* () {
+    const groups = yield* WholePrefix.readAll(store, prefixes)
+    const variables = yield* Effect.fromResult(Variables.of(groups, options))
+    const empty = groups.filter(({ settings }) => settings.length === 0)
+    const names = new Set(empty.map(({ prefix }) => WholePrefix.quoted(prefix)))
+    for (const name of names) {
+      if (!reported.has(name))
+        yield* Output.complain(`no key has ${name}; using the other prefixes`)
+    }
+    reported = names
+    return variables
+  })
+}
 
 export const command = Command.make(
   "run",
@@ -66,13 +91,21 @@ export const command = Command.make(
     ),
     prefix: Flag.String("prefix").pipe(
       Flag.withMetavar("TEXT"),
-      Flag.withDescription("Read the keys with this prefix; the rest of a key names its variable"),
-      Flag.between(1, 1),
-      Flag.map(([text]) => text!),
+      Flag.withDescription(
+        "Read the keys with this prefix; the rest of a key names its variable. Can be repeated: a later prefix overrides an earlier one"
+      ),
+      Flag.atLeast(1),
       Flag.filter(
-        (text) => text !== "",
+        (texts) => !texts.includes(""),
         () => "Expected a prefix that is not empty"
       )
+    ),
+    watch: Flags.toggle("watch", "Restart the command when its variables change"),
+    graceMillis: Flags.duration("grace").pipe(
+      Flag.withDescription(
+        `With --watch, how long the command has between SIGTERM and SIGKILL. Default: ${graceSeconds}s`
+      ),
+      Flags.given
     ),
     override: Flag.Boolean("override").pipe(
       Flag.withOptionalValue("true"),
@@ -90,16 +123,31 @@ export const command = Command.make(
     ),
     ...Client.flags
   },
-  Effect.fnUntraced(function* ({ line, ...options }) {
-    const keyboard = yield* Keyboard.watch
-    // Close the connection before the command starts, which may run for months.
-    const settings = yield* Client.service(options, KvStore).pipe(
-      Effect.flatMap((store) => WholePrefix.read(store, Buffer.from(options.prefix))),
-      Effect.scoped
-    )
-    if (settings.length === 0) return yield* new PrefixEmpty()
-    const { env } = yield* CommandProcess
-    const variables = yield* Effect.fromResult(Variables.of(settings, { ...options, env }))
-    yield* run(line, variables, keyboard)
-  }, Effect.scoped)
+  Effect.fnUntraced(
+    function* ({ graceMillis, line, prefix, watch, ...options }) {
+      if (graceMillis !== undefined && !watch) return yield* new GraceWithoutWatch()
+      const keyboard = yield* Keyboard.watch
+      const { env } = yield* CommandProcess
+      const prefixes = prefix.map((text) => Buffer.from(text))
+      const connect = Effect.map(Client.services(options), (services) => ({
+        way: Context.get(services, ClientTransport).way,
+        reading: makeReading(Context.get(services, KvStore), prefixes, { ...options, env })
+      }))
+      if (!watch) {
+        // Close the connection before the command starts, which may run for months.
+        const variables = yield* Effect.scoped(Effect.flatMap(connect, ({ reading }) => reading))
+        return yield* run(line, variables, keyboard)
+      }
+      const Restarts = yield* Effect.promise(() => import("./Restarts.ts"))
+      yield* Restarts.run({
+        ...(yield* connect),
+        line,
+        prefixes,
+        keyboard,
+        graceMillis: graceMillis ?? graceSeconds * 1_000
+      })
+    },
+    Effect.catchTag("CommandNotRun", (failure) => Effect.fail(withShellCode(failure))),
+    Effect.scoped
+  )
 ).pipe(Command.withDescription("Run a command with the keys of a prefix as environment variables"))

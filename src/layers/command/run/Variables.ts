@@ -1,21 +1,32 @@
 /**
- * Turns the keys of a prefix into environment variables. An error names a key, but never quotes a value.
+ * Turns the keys of prefixes into environment variables. An error names a key, but never quotes a value.
  *
  * Proof: `test/layers/command/run/Variables.test.ts`.
  */
 import { isUtf8 } from "node:buffer"
 import * as Data from "effect/Data"
 import * as Result from "effect/Result"
-import { type Setting, variableOf } from "../../operations/WholePrefix.ts"
+import * as WholePrefix from "../../operations/WholePrefix.ts"
 import * as Output from "../Output.ts"
 import * as CodeVariables from "./CodeVariables.ts"
+
+/** Begins the message of each refusal. `--watch` replaces it, because the command is running then. */
+export const notStarted = "the command was not started, because"
+
+export class PrefixEmpty extends Data.TaggedError("PrefixEmpty")<{
+  readonly prefixes: ReadonlyArray<Uint8Array>
+}> {
+  override get message(): string {
+    return `${notStarted} no key has ${this.prefixes.map(WholePrefix.quoted).join(" or ")}; check --prefix and the cluster's address`
+  }
+}
 
 export class VariableRefused extends Data.TaggedError("VariableRefused")<{
   readonly key: string
   readonly problem: string
 }> {
   override get message(): string {
-    return `the command was not started, because the key ${this.key} ${this.problem}`
+    return `${notStarted} the key ${this.key} ${this.problem}`
   }
 }
 
@@ -24,12 +35,13 @@ export class VariablesDiffer extends Data.TaggedError("VariablesDiffer")<{
   readonly names: ReadonlyArray<string>
 }> {
   override get message(): string {
-    return `the command was not started, because these variables are set, and differ from their stored values: ${this.names.join(", ")}. Pass --override to use the stored values, or --no-override to keep the variables`
+    return `${notStarted} these variables are set, and differ from their stored values: ${this.names.join(", ")}. Pass --override to use the stored values, or --no-override to keep the variables`
   }
 }
 
+export type Refusal = PrefixEmpty | VariableRefused | VariablesDiffer
+
 export interface Options {
-  readonly prefix: string
   readonly env: NodeJS.ProcessEnv
   /** Whether keys replace the variables of `env`. Without a choice, a difference is refused. */
   readonly override: boolean | undefined
@@ -41,23 +53,22 @@ export interface Options {
 const variableBytesMax = 128 * 1_024
 
 export function of(
-  settings: ReadonlyArray<Setting>,
-  { allow, env, override, prefix }: Options
-): Result.Result<NodeJS.ProcessEnv, VariableRefused | VariablesDiffer> {
+  groups: ReadonlyArray<WholePrefix.Group>,
+  { allow, env, override }: Options
+): Result.Result<NodeJS.ProcessEnv, Refusal> {
+  const winners = WholePrefix.winnersOf(groups)
+  if (winners.size === 0)
+    return Result.fail(new PrefixEmpty({ prefixes: groups.map(({ prefix }) => prefix) }))
+  const misnamed = groups.map(refusalOfNames).find((refusal) => refusal !== undefined)
+  if (misnamed !== undefined) return Result.fail(misnamed)
   const variables = new Map(Object.entries(env))
-  const keys = new Map<string, string>()
   const names: Array<string> = []
-  for (const setting of settings) {
-    const text = setting.name.toString()
-    const name = variableOf(text)
-    // A mistaken `NAME=VALUE` as a key would hold the secret itself.
-    const key = Output.printable(Buffer.from(prefix + text.replace(/=.*/s, "=…")))
-    const refuse = (problem: string) => Result.fail(new VariableRefused({ key, problem }))
-    const problem = problemOf(text, setting.value)
+  for (const [name, { group, settings }] of winners) {
+    const setting = settings[0]!
+    const refuse = (problem: string) =>
+      Result.fail(new VariableRefused({ key: keyOf(group, setting), problem }))
+    const problem = problemOfValue(name, setting.value)
     if (problem !== undefined) return refuse(problem)
-    if (keys.has(name))
-      return refuse(`and the key ${keys.get(name)} both set ${name}; rename one of them`)
-    keys.set(name, key)
     const isAllowed = allow.includes(name)
     if (CodeVariables.has(name) && !isAllowed) {
       return refuse(
@@ -73,11 +84,32 @@ export function of(
     : Result.succeed(Object.fromEntries(variables))
 }
 
-function problemOf(name: string, value: Buffer): string | undefined {
-  if (name.startsWith("/")) return "has a / after the prefix; add the / to --prefix"
-  if (!/^[A-Za-z_][\w/.-]*$/.test(name)) {
-    return "does not name a variable; after the prefix, begin with a letter or _, and use only A-Z a-z 0-9 _ / . -"
+/** A mistaken `NAME=VALUE` as a key would hold the secret itself. */
+const keyOf = ({ prefix }: WholePrefix.Group, { name }: WholePrefix.Setting): string =>
+  Output.printable(Buffer.concat([prefix, Buffer.from(name.toString().replace(/=.*/s, "=…"))]))
+
+/** Checks the names of one prefix, including those that a later prefix overrides. */
+function refusalOfNames(group: WholePrefix.Group): VariableRefused | undefined {
+  const settings = new Map<string, WholePrefix.Setting>()
+  for (const setting of group.settings) {
+    const text = setting.name.toString()
+    const name = WholePrefix.variableOf(text)
+    const refuse = (problem: string) => new VariableRefused({ key: keyOf(group, setting), problem })
+    if (text.startsWith("/")) return refuse("has a / after the prefix; add the / to --prefix")
+    if (!/^[A-Za-z_][\w/.-]*$/.test(text)) {
+      return refuse(
+        "does not name a variable; after the prefix, begin with a letter or _, and use only A-Z a-z 0-9 _ / . -"
+      )
+    }
+    const other = settings.get(name)
+    if (other !== undefined)
+      return refuse(`and the key ${keyOf(group, other)} both set ${name}; rename one of them`)
+    settings.set(name, setting)
   }
+  return undefined
+}
+
+function problemOfValue(name: string, value: Buffer): string | undefined {
   // Node.js would quote a value with a NUL byte in its error, and would corrupt invalid UTF-8.
   if (value.includes(0) || !isUtf8(value)) {
     return "has a value with a NUL byte or invalid UTF-8; store the value in base64"

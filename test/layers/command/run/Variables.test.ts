@@ -3,14 +3,23 @@ import { expect, it } from "@effect/vitest"
 import * as Result from "effect/Result"
 import * as Variables from "../../../../src/layers/command/run/Variables.ts"
 
-const convert = (keys: Record<string, string | Buffer>, options?: Partial<Variables.Options>) =>
-  Variables.of(
-    Object.entries(keys).map(([name, value]) => ({
-      name: Buffer.from(name),
-      value: Buffer.from(value)
-    })),
-    { prefix: "app/", env: {}, override: undefined, allow: [], ...options }
-  ).pipe(
+type Keys = Record<string, string | Buffer>
+
+const groupOf = (keys: Keys, index: number) => ({
+  prefix: Buffer.from(["app/", "own/"][index]!),
+  settings: Object.entries(keys).map(([name, value]) => ({
+    name: Buffer.from(name),
+    value: Buffer.from(value)
+  }))
+})
+
+const convert = (keys: Keys | Array<Keys>, options?: Partial<Variables.Options>) =>
+  Variables.of((Array.isArray(keys) ? keys : [keys]).map(groupOf), {
+    env: {},
+    override: undefined,
+    allow: [],
+    ...options
+  }).pipe(
     Result.mapError(({ message }) => message),
     Result.merge
   )
@@ -18,6 +27,19 @@ const convert = (keys: Record<string, string | Buffer>, options?: Partial<Variab
 it("`sealog run` turns keys into environment variables, with underscores for the separators in their names and with unchanged values", () => {
   const keys = { NODE_ENV: "", toString: "\ufeffé=\n", ["__proto__"]: "x", DB_PATH: "$HOME" }
   expect(convert({ ...keys, "a/b.c-D": "1" })).toEqual({ ...keys, a_b_c_D: "1" })
+})
+
+it("a later prefix overrides an earlier one by the variable's name, and only the winning value is checked", () => {
+  const shared = { A: "1", "B/C": "1", D: "\0", E: "1" }
+  const own = { B_C: "2", D: "2", E: "" }
+  expect(convert([shared, own], { env: { B_C: "2" } })).toEqual({ A: "1", ...own })
+  expect(convert([{ A: "1" }, { A: "\0" }])).toMatch(/key own\/A has a value with a NUL/)
+  expect(convert([{ "A-B": "1", "A/B": "1" }, { A_B: "2" }])).toMatch(/both set A_B/)
+})
+
+it("the prefixes together must have a key", () => {
+  expect(convert([{}, { A: "1" }])).toEqual({ A: "1" })
+  expect(convert([{}, {}])).toMatch(/no key has the prefix "app\/" or the prefix "own\/"/)
 })
 
 it("`sealog run` refuses a set variable that differs from its key, unless a flag chooses one", () => {
