@@ -220,6 +220,10 @@ export const strangersMax = 64
 export const ownedSessionsMax = 1_024
 /** The maximum number of clients that have access. */
 export const grantsMax = 1_024
+/** The maximum number of prefixes of one client. */
+export const grantPrefixesMax = 32
+/** The maximum total size of all clients' prefixes besides their first, so that the list fits in a frame. */
+export const otherPrefixesBytesMax = 4 * mebibyte
 /** The maximum bytes of snapshot data in one frame. A larger chunk is sent as several frames. */
 export const snapshotFrameBytesMax = 256 * kibibyte
 /** The greatest term that a message may carry. No cluster will ever run that many elections. */

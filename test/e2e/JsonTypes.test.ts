@@ -121,6 +121,7 @@ const sampleEncryption = Effect.fnUntraced(function* ({ ask, run }: Samples) {
 
 const sampleAccess = Effect.fnUntraced(function* ({ ask, run }: Samples) {
   yield* ask("AccessAdd", "access add shop --role write --prefix shop/ --out $/access")
+  yield* ask("AccessChange", "access change shop --role write --prefix shop/ --read-prefix all/")
   yield* run("AccessPem", "access pem $/access --out $/pem")
   yield* ask("AccessRenewKey", "access renew-key")
   yield* ask("AccessList", "access list")

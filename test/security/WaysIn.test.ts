@@ -112,6 +112,8 @@ const payloads: { readonly [T in Tag]: PayloadOf<T> } = {
   MemberStanding: { id: 2 as never, incarnation: hex(32), pin: hex(64) },
   AccessList: undefined,
   AccessAdd: { name: "b", role: "read", prefix: new Uint8Array(), pin: hex(64) },
+  AccessAddSeveral: { name: "b", role: "read", prefix: new Uint8Array(), pin: hex(64) },
+  AccessChange: { name: "b", rights: { role: "read", prefix: new Uint8Array() } },
   AccessRemove: { name: "b" },
   AccessOpen: undefined,
   AccessRenewKey: { keyId: 1 as never },

@@ -1,15 +1,15 @@
 /**
  * Decides whether a caller may make a request (SPEC §21). `Operations` lists what each request needs.
  *
- * A client that is limited to a key prefix can never read, compare or write other keys. A client with an
- * access file never gets the rights of a local user. Proof: `AccessPolicy.test.ts`.
+ * A client that is limited to key prefixes can never read, compare or write other keys. A client with an
+ * access file never gets the rights of a local user. Proof: `AccessPolicy.test.ts`, `RightsModel.test.ts`.
  */
 
 import * as Operations from "../api/Operations.ts"
 import { type Access, type Grant, grantOf, includes } from "../grants/Access.ts"
 import { AccessDenied } from "../grants/Errors.ts"
+import * as Rights from "../grants/Rights.ts"
 import type { LeaseId } from "../Ids.ts"
-import * as Span from "../kv/Span.ts"
 import * as Txn from "../kv/Txn.ts"
 import type { Caller } from "./Caller.ts"
 import * as OwnedLease from "./OwnedLease.ts"
@@ -121,11 +121,20 @@ export const isFrame = (tag: string): boolean => Operations.roleOf(tag) === "cal
 export const tagOf = ({ _tag }: { readonly _tag: "Put" | "Delete" | "Txn" }): string => `Kv${_tag}`
 
 function grantRefusalOf(grant: Grant, tag: string, payload: unknown): AccessDenied | undefined {
-  const { name, prefix, role } = grant
+  const { name, otherPrefixes, prefix, role } = grant
   const missing = Operations.clientRoleOf(tag)
   if (!includes(role, missing)) return new AccessDenied({ reason: "role", name, missing })
-  const spans = Operations.find(tag)?.keys?.(payload as never) ?? []
-  return spans.every((span) => Span.contains({ _tag: "Prefix", prefix }, span))
-    ? undefined
-    : new AccessDenied({ reason: "prefix", name, missing: Buffer.from(prefix).toString() })
+  const operation = Operations.find(tag)
+  const spans = operation?.keys?.(payload as never) ?? []
+  const mayRead = spans.every((span) => Rights.covers(grant, span, "read"))
+  // Only a further prefix can be read-only.
+  if (mayRead && (otherPrefixes === undefined || missing === "read")) return undefined
+  const written = operation?.writtenKeys?.(payload as never) ?? spans
+  if (mayRead && written.every((span) => Rights.covers(grant, span, "write"))) return undefined
+  return new AccessDenied({
+    reason: "prefix",
+    name,
+    missing: Buffer.from(prefix).toString(),
+    ...(otherPrefixes && { otherPrefixCount: otherPrefixes.length, isReadOnly: mayRead })
+  })
 }

@@ -43,8 +43,10 @@ export interface Operation<in Payload = never> {
    * Unix socket in the node's data directory.
    */
   readonly role: Role | "call" | "operator"
-  /** Returns the keys that the operation reads or writes. They must all begin with the client's prefix. */
+  /** Returns the keys that the operation reads or writes. Each span must lie within one prefix. */
   readonly keys?: (payload: Payload) => ReadonlyArray<Span.Span>
+  /** Returns those of `keys` that the operation may write. Default: all, unless the role is `read`. */
+  readonly writtenKeys?: (payload: Payload) => ReadonlyArray<Span.Span>
   /** The operation names no key, but can reveal or delete any. The access log records each such request. */
   readonly canReachAnyKey?: true
   /** Only members send this operation to each other. The client libraries do not offer it. */
@@ -153,6 +155,8 @@ const transaction = {
   ...write,
   keys: ({ compares, onFailure, onSuccess }: Omit<Txn.Txn, "_tag">) =>
     [...compares, ...onSuccess, ...onFailure].flatMap(keyOf),
+  writtenKeys: ({ onFailure, onSuccess }: Omit<Txn.Txn, "_tag">) =>
+    [...onSuccess, ...onFailure].filter(({ _tag }) => _tag !== "Get").flatMap(keyOf),
   holds: (txn: Omit<Txn.Txn, "_tag">) => ({
     requests: 1,
     bytes: Txn.bytesOf({ _tag: "Txn", ...txn }) + overheadBytes
@@ -284,6 +288,8 @@ export const operations = {
   // Access.
   AccessList: adminQuestion,
   AccessAdd: { ...administration, takes: "proposal" },
+  AccessAddSeveral: { ...administration, takes: "proposal" },
+  AccessChange: { ...administration, takes: "proposal" },
   AccessRemove: { ...administration, takes: "proposal" },
   /** This request turns access control off, so only the operator of a node may send it. */
   AccessOpen: { ...administration, role: "operator", takes: "proposal" },

@@ -50,3 +50,12 @@ invariant(
     frameBytesMax,
   "the largest answer, with its envelope, fits in a frame"
 )
+/** Generous upper bounds on a listed client without its prefixes, and on the overhead of one prefix. */
+const [clientBytes, prefixOverheadBytes] = [512, 48]
+invariant(
+  Limits.grantsMax *
+    (clientBytes + Limits.keyBytesMax + Limits.grantPrefixesMax * prefixOverheadBytes) +
+    Limits.otherPrefixesBytesMax <=
+    frameBytesMax,
+  "the longest list of clients fits in a frame"
+)

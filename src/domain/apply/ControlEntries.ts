@@ -14,7 +14,7 @@ import * as WriterRegistry from "../encryption/WriterRegistry.ts"
 import type { AppliedOutcome } from "../engine/Outcome.ts"
 import type { AccessCommand } from "../grants/Access.ts"
 import * as UsedClusterKeys from "../grants/UsedClusterKeys.ts"
-import type { GroupId } from "../Ids.ts"
+import type { GroupId, Revision } from "../Ids.ts"
 import * as Limits from "../Limits.ts"
 import * as LeaseTable from "../lease/LeaseTable.ts"
 import * as Level from "../level/Level.ts"
@@ -58,6 +58,12 @@ export function changeAccess(
   state: ReplicatedState,
   transaction: StateTransaction
 ): AppliedOutcome {
+  if (command._tag === "ChangeAccess") {
+    const next = (state.applied.revision + 1) as Revision
+    const { members, outcome } = Members.rightsChanged(state.members, command, next)
+    state.members = members
+    return { _tag: "Access", outcome }
+  }
   const isRenewal = command._tag === "RenewClusterKey"
   const namesDataKey =
     isRenewal ||

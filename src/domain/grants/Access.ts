@@ -5,7 +5,7 @@
  * its public key. Every request is checked against the table, so the removal of a grant takes effect at once.
  * No two grants have the same name or the same public key. Proof: `Access.test.ts`.
  */
-import type { KeyId, Pin } from "../Ids.ts"
+import type { KeyId, Pin, Revision } from "../Ids.ts"
 import * as Limits from "../Limits.ts"
 import { type SeenKey, type UsedClusterKeys, withUse } from "./UsedClusterKeys.ts"
 
@@ -28,12 +28,32 @@ export const includes = (role: Role, needed: Role): boolean =>
 /** Whether a prefix can restrict a client with this role. */
 export const usesKeys = (role: Role): boolean => role === "read" || role === "write"
 
-export interface Grant {
+export interface OtherPrefix {
+  readonly prefix: Uint8Array
+  /** If true, the client may not write these keys, whatever its role. */
+  readonly isReadOnly: boolean
+}
+
+/** What a client may do. `Rights.ts` has the rules. */
+export interface Rights {
+  readonly role: Role
+  /** The role applies to the keys with this prefix. An empty prefix allows all keys. */
+  readonly prefix: Uint8Array
+  /** The client's further prefixes, from `Level.severalPrefixes`. The list is never empty. */
+  readonly otherPrefixes?: ReadonlyArray<OtherPrefix>
+}
+
+/** The client may read the changes under `prefix` from revision `since` on. */
+export interface ReadablePast {
+  readonly prefix: Uint8Array
+  readonly since: Revision
+}
+
+export interface Grant extends Rights {
   /** The client's name, which matches `namePattern`. */
   readonly name: string
-  readonly role: Role
-  /** The client may read or write only keys with this prefix. An empty prefix allows all keys. */
-  readonly prefix: Uint8Array
+  /** Present after a change has hidden the past of some keys. It then covers every prefix of the client. */
+  readonly past?: ReadonlyArray<ReadablePast>
   /** The pin (SHA-256 hash) of the client's public key. */
   readonly pin: Pin
   /**
@@ -50,6 +70,15 @@ export const none: Access = new Map()
 export type GrantCommand =
   | { readonly _tag: "GrantAccess"; readonly grant: Grant }
   | { readonly _tag: "RevokeAccess"; readonly name: string }
+
+/** Replaces a client's role and prefixes. */
+export interface ChangeAccess {
+  readonly _tag: "ChangeAccess"
+  readonly name: string
+  readonly rights: Rights
+  /** If true, the client cannot read the earlier changes of the keys that it gains. */
+  readonly hidesPast: boolean
+}
 
 /**
  * A command that records which cluster key a client verified when it connected. `keyId` identifies the
@@ -72,6 +101,7 @@ export interface OpenAccess {
  */
 export type AccessCommand =
   | GrantCommand
+  | ChangeAccess
   | ClusterKeySeen
   | OpenAccess
   | { readonly _tag: "RenewClusterKey"; readonly keyId: KeyId }
@@ -80,20 +110,53 @@ export type AccessCommand =
  * The result of an access command:
  * - `AlreadySo`: nothing changed.
  * - `NameTaken`: another grant has the same name or the same public key.
+ * - `NameUnknown`: no client has the name.
  * - `TooMany`: the table is full.
+ * - `TooLarge`: the prefixes of all clients would be too long.
  * - `KeyUnknown`: the storage DEK does not exist.
  * - `Refused`: the cluster's level is too low, or `OpenAccess` found that a client still has access.
  */
 export type AccessOutcome = {
-  readonly _tag: "Applied" | "AlreadySo" | "NameTaken" | "TooMany" | "KeyUnknown" | "Refused"
+  readonly _tag:
+    | "Applied"
+    | "AlreadySo"
+    | "NameTaken"
+    | "NameUnknown"
+    | "TooMany"
+    | "TooLarge"
+    | "KeyUnknown"
+    | "Refused"
+  /** The rights that a successful `ChangeAccess` has found. */
+  readonly before?: Rights
 }
 
-/** Returns true if both grants give the same access. The field `seen` is ignored. */
+/** Returns only the fields of `Rights`. */
+export const rightsOf = ({ otherPrefixes, prefix, role }: Rights): Rights => ({
+  role,
+  prefix,
+  ...(otherPrefixes && { otherPrefixes })
+})
+
+const textOf = ({ otherPrefixes = [], prefix, role }: Rights): string =>
+  [{ prefix, isReadOnly: false }, ...otherPrefixes]
+    .map(({ isReadOnly, prefix }) => `${role} ${isReadOnly} ${Buffer.from(prefix).toString("hex")}`)
+    .sort()
+    .join()
+
+/** The order of the prefixes does not matter. */
+export const hasSameRights = (a: Rights, b: Rights): boolean => textOf(a) === textOf(b)
+
+/** Returns true if both grants give the same access. The fields `seen` and `past` are ignored. */
 export const equals = (a: Grant, b: Grant): boolean =>
-  a.name === b.name &&
-  a.role === b.role &&
-  a.pin === b.pin &&
-  Buffer.compare(a.prefix, b.prefix) === 0
+  a.name === b.name && a.pin === b.pin && hasSameRights(a, b)
+
+/** Whether the prefixes are within their total limit. Grants with one prefix always are. */
+export function hasRoom(access: Access): boolean {
+  let bytes = 0
+  for (const { otherPrefixes = [] } of access.values())
+    for (const { prefix } of otherPrefixes) bytes += prefix.length
+  return bytes <= Limits.otherPrefixesBytesMax
+}
 
 export function apply(
   access: Access,
@@ -110,7 +173,8 @@ export function apply(
   if (existing !== undefined) return unchanged(equals(existing, grant) ? "AlreadySo" : "NameTaken")
   if (grantOf(access, grant.pin) !== undefined) return unchanged("NameTaken")
   if (access.size >= Limits.grantsMax) return unchanged("TooMany")
-  return { access: next.set(grant.name, grant), outcome: { _tag: "Applied" } }
+  next.set(grant.name, grant)
+  return hasRoom(next) ? { access: next, outcome: { _tag: "Applied" } } : unchanged("TooLarge")
 }
 
 /**

@@ -9,6 +9,8 @@ import * as PrefixPattern from "./PrefixPattern.ts"
 interface Denial {
   readonly name?: string
   readonly missing?: string
+  readonly otherPrefixCount?: number
+  readonly isReadOnly?: boolean
 }
 
 const accountCures =
@@ -25,8 +27,15 @@ const denials = {
     "the cluster does not know the key in this access file, or the client's access was removed; ask an administrator for a new file (sealog access add)",
   role: ({ missing, name }: Denial) =>
     `access denied for ${name}: this request requires the role ${missing}`,
-  prefix: ({ missing, name }: Denial) =>
-    `${name} may use only keys that begin with ${JSON.stringify(missing)}`,
+  prefix: ({ isReadOnly, missing, name, otherPrefixCount }: Denial) => {
+    if (isReadOnly === true)
+      return `the request writes a key that ${name} may only read; \`sealog access list\` shows its rights`
+    const others =
+      otherPrefixCount === undefined
+        ? ""
+        : ` or with another of its ${otherPrefixCount + 1} prefixes, and a range or a watch must lie within one prefix; \`sealog access list\` shows them`
+    return `${name} may use only keys that begin with ${JSON.stringify(missing)}${others}`
+  },
   lease: ({ missing, name }: Denial) =>
     missing === undefined
       ? `the lease does not belong to ${name}; create a new lease with this access file, and use the new lease instead`
@@ -59,11 +68,15 @@ export class AccessDenied extends ReadableError.WithSchema<AccessDenied>()("Acce
    * A detail whose meaning depends on `reason`:
    * - `notProven`: "other" or "unknown", if the node has refused the caller's account.
    * - `role`: the role that the request requires.
-   * - `prefix`: the client's key prefix.
+   * - `prefix`: the client's first key prefix.
    * - `lease`: "keepExpiry", if `modify` or `upsert` tried to keep the key's lease.
    * - `noStore`: the prefix of the keys that the embedding program manages.
    */
-  missing: Schema.optionalKey(Schema.String)
+  missing: Schema.optionalKey(Schema.String),
+  /** For `prefix`: the number of the client's further prefixes, if it has any. */
+  otherPrefixCount: Schema.optionalKey(Schema.Int),
+  /** For `prefix`: true if the client may read every key of the request, but not write one of them. */
+  isReadOnly: Schema.optionalKey(Schema.Boolean)
 }) {
   override get message() {
     return denials[this.reason](this)
@@ -80,16 +93,27 @@ const sentences = {
     "the history of changes is damaged, and may hold values that the client must not read; run `sealog check`, follow its advice, and try again",
   tooMany:
     "the cluster has reached its limit of 1,024 clients; remove a client first (sealog access remove)",
-  noKeys: `the cluster has no data keys yet, and remote clients need them to verify the cluster; ${StepAdvice.storageEnvelope}`
+  noKeys: `the cluster has no data keys yet, and remote clients need them to verify the cluster; ${StepAdvice.storageEnvelope}`,
+  // Release 2.0.0 cannot decode the following reasons, so only newer requests get them.
+  needsLevel:
+    "several prefixes and a change of rights need level 13; upgrade every member, and run `sealog upgrade finish`. Afterwards, release 2.0.0 cannot open the store",
+  nameUnknown: "no client has that name; see `sealog access list`",
+  prefixesTooLong: `the prefixes of all clients together would exceed ${Limits.otherPrefixesBytesMax / Limits.mebibyte} MiB; use fewer or shorter prefixes, or remove a client`
 } as const
+
+const refusedActions: Partial<Record<keyof typeof sentences, string>> = {
+  clientsLeft: "cannot open access to local users",
+  nameUnknown: "cannot change access",
+  needsLevel: "cannot set these rights",
+  prefixesTooLong: "cannot set these rights"
+}
 
 /** The cluster refused a change of access, and nothing changed. */
 export class AccessRefused extends ReadableError.WithSchema<AccessRefused>()("AccessRefused", {
   reason: Schema.Literals(Object.keys(sentences) as ReadonlyArray<keyof typeof sentences>)
 }) {
   override get message() {
-    const result =
-      this.reason === "clientsLeft" ? "cannot open access to local users" : "cannot grant access"
+    const result = refusedActions[this.reason] ?? "cannot grant access"
     return `${result}: ${sentences[this.reason]}`
   }
 }
@@ -112,18 +136,33 @@ const grantProblems = {
   roleUnknown: `\`role\` must be one of ${roles.join(", ")}`,
   keysNotNamed:
     "the roles `read` and `write` need a `prefix` that is not empty; to allow every key, pass `all: true`",
-  keysUseless: "only the roles `read` and `write` take `prefix` or `all`; omit both for this role",
-  prefixAndAll: "pass either `prefix` or `all: true`, not both",
+  keysUseless:
+    "only the roles `read` and `write` take `prefix`, `readPrefix` or `all`; omit them for this role",
+  prefixAndAll: "pass either prefixes or `all: true`, not both",
+  nothingToWrite:
+    "the role `write` needs a `prefix` beside `readPrefix`; add one, or use the role `read`",
+  readPrefixWritable:
+    "a `readPrefix` lies within a `prefix`, so its keys would be writable; remove it, or narrow the `prefix`",
+  tooManyPrefixes: `a client can have at most ${Limits.grantPrefixesMax} prefixes; use a shorter prefix that covers several`,
   prefixUnclear: PrefixPattern.advice,
-  prefixInvalid: `\`prefix\` must be a well-formed string of at most ${Limits.keyBytesMax} bytes`
+  prefixInvalid: `each prefix must be a well-formed string of at most ${Limits.keyBytesMax} bytes`
 } as const
 
-/** The options of `grantAccess` do not describe a role and its keys. Nothing changed. */
+const inFlags = (text: string): string =>
+  text
+    .replaceAll("`prefix`", "--prefix")
+    .replaceAll("`readPrefix`", "--read-prefix")
+    .replaceAll(/`all(: true)?`/g, "--all")
+
+/** The options of `grantAccess` or `changeAccess` do not describe a role and its keys. Nothing changed. */
 export class GrantInvalid extends ReadableError.Tagged("GrantInvalid")<{
   /** The rule that the options break. */
   readonly reason: keyof typeof grantProblems
+  /** If true, the message names the flags of the command instead of the options. */
+  readonly isOfCommand?: boolean
 }> {
   override get message(): string {
-    return `cannot grant access: ${grantProblems[this.reason]}`
+    const problem = grantProblems[this.reason]
+    return `cannot grant access: ${this.isOfCommand === true ? inFlags(problem) : problem}`
   }
 }

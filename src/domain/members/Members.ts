@@ -8,8 +8,9 @@
  * Proof: `test/domain/members/Members.test.ts`.
  */
 import * as Access from "../grants/Access.ts"
+import * as Rights from "../grants/Rights.ts"
 import * as UsedClusterKeys from "../grants/UsedClusterKeys.ts"
-import type { KeyId, MemberId, NodeName } from "../Ids.ts"
+import type { KeyId, MemberId, NodeName, Revision } from "../Ids.ts"
 import { invariant } from "../Invariant.ts"
 import * as Level from "../level/Level.ts"
 import * as Membership from "../raft/Membership.ts"
@@ -193,13 +194,11 @@ export function renewed(
  */
 export function accessed(
   members: Members,
-  command: Exclude<Access.AccessCommand, { readonly _tag: "RenewClusterKey" }>,
+  command: Exclude<Access.AccessCommand, { readonly _tag: "ChangeAccess" | "RenewClusterKey" }>,
   currentKeyId?: KeyId
 ): { readonly outcome: Access.AccessOutcome; readonly members: Members } {
-  const needsRenewableLevel = command._tag === "GrantAccess" && command.grant.role === "backup"
-  if (members.level < (needsRenewableLevel ? Level.clusterKeyRenewal : Level.clientGrants)) {
-    return { outcome: { _tag: "Refused" }, members }
-  }
+  const level = command._tag === "GrantAccess" ? levelOf(command.grant) : Level.clientGrants
+  if (members.level < level) return { outcome: { _tag: "Refused" }, members }
   const isRecorded = members.level >= Level.fingerprintTracking && currentKeyId !== undefined
   if (command._tag === "ClusterKeySeen") {
     if (!isRecorded) return { outcome: { _tag: "Refused" }, members }
@@ -219,6 +218,23 @@ export function accessed(
     outcome,
     members: access === members.access ? members : { ...members, access, isClosed }
   }
+}
+
+/** Returns the lowest level that can store a grant with these rights. */
+export function levelOf({ otherPrefixes, role }: Access.Rights): number {
+  if (otherPrefixes !== undefined) return Level.severalPrefixes
+  return role === "backup" ? Level.clusterKeyRenewal : Level.clientGrants
+}
+
+/** Replaces a client's rights. `next` is the revision of the first write after the change. */
+export function rightsChanged(
+  members: Members,
+  command: Access.ChangeAccess,
+  next: Revision
+): ReturnType<typeof accessed> {
+  if (members.level < Level.severalPrefixes) return { outcome: { _tag: "Refused" }, members }
+  const { access, outcome } = Rights.change(members.access, command, next)
+  return { outcome, members: access === members.access ? members : { ...members, access } }
 }
 
 function openAccess(members: Members): ReturnType<typeof accessed> {

@@ -13,7 +13,8 @@
  * - Key `0x01 ‖ memberId(8)`: `version 0x01 ‖ member` (`Member`). Version 0x02 adds the pin, and version
  *   0x03 also marks a joining learner.
  * - Key `0x02 ‖ name`: `version 0x01 ‖ grant` (`AccessCommand`). Version 0x02 adds the cluster keys that the
- *   client has used.
+ *   client has used. Version 0x03 is `grant ‖ other prefixes ‖ readable past ‖ hasKeys(1)`, and then those
+ *   cluster keys. It is used only if one of its two lists is not empty.
  */
 import * as Result from "effect/Result"
 import { asBuffer, type ByteReader } from "../bytes/ByteReader.ts"
@@ -39,6 +40,7 @@ import * as Members from "./Members.ts"
 const plain = 0x01
 const raised = 0x02
 const joining = 0x03
+const widened = 0x03
 const configurationKey = Buffer.from([0x00])
 const memberPrefix = 0x01
 const grantPrefix = 0x02
@@ -91,6 +93,15 @@ function grantRecord(groupId: GroupId, grant: Access.Grant): Buffer {
   const identity = identityOf(groupId, keyOfGrant(grant))
   const { seen } = grant
   const grantBytes = 1 + AccessCommand.grantBytesOf(grant)
+  if (grant.otherPrefixes !== undefined || grant.past !== undefined) {
+    const listBytes = AccessCommand.othersBytesOf(grant) + AccessCommand.pastBytesOf(grant)
+    const seenBytes = seen === undefined ? 0 : AccessCommand.seenBytesOf(seen)
+    const writer = ByteWriter.allocate(grantBytes + listBytes + 1 + seenBytes).u8(widened)
+    AccessCommand.writeOthers(AccessCommand.writeGrant(writer, grant), grant)
+    AccessCommand.writePast(writer, grant).u8(Number(seen !== undefined))
+    if (seen !== undefined) AccessCommand.writeSeen(writer, seen)
+    return Record.encode(identity, writer.done())
+  }
   if (seen === undefined) {
     const writer = ByteWriter.allocate(grantBytes).u8(plain)
     return Record.encode(identity, AccessCommand.writeGrant(writer, grant).done())
@@ -101,9 +112,14 @@ function grantRecord(groupId: GroupId, grant: Access.Grant): Buffer {
 }
 
 function readGrant(reader: ByteReader): Access.Grant {
-  const isPlain = reader.versionUpTo(raised) === plain
+  const version = reader.versionUpTo(widened)
   const grant = AccessCommand.readGrant(reader)
-  return isPlain ? grant : { ...grant, seen: AccessCommand.readSeen(reader) }
+  if (version === plain) return grant
+  if (version === raised) return { ...grant, seen: AccessCommand.readSeen(reader) }
+  const others = AccessCommand.readOthers(reader, 0)
+  const past = AccessCommand.readPast(reader, others.otherPrefixes === undefined ? 1 : 0)
+  const seen = AccessCommand.readFlag(reader) && { seen: AccessCommand.readSeen(reader) }
+  return { ...grant, ...others, ...past, ...seen }
 }
 
 /**

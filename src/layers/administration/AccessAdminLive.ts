@@ -1,5 +1,5 @@
 /**
- * Grants and revokes client access, on the leader (SPEC §21).
+ * Grants, changes and revokes client access, on the leader (SPEC §21).
  *
  * Proof: `test/layers/administration/AccessAdmin.test.ts`.
  */
@@ -8,13 +8,20 @@ import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import { DekUnknown } from "../../domain/encryption/Errors.ts"
 import * as SidecarState from "../../domain/encryption/SidecarState.ts"
-import { type AccessOutcome, grantOf, usesKeys } from "../../domain/grants/Access.ts"
+import {
+  type AccessOutcome,
+  grantOf,
+  type Rights,
+  rightsOf,
+  usesKeys
+} from "../../domain/grants/Access.ts"
 import { AccessRefused } from "../../domain/grants/Errors.ts"
 import * as UsedClusterKeys from "../../domain/grants/UsedClusterKeys.ts"
 import type { Pin } from "../../domain/Ids.ts"
 import { invariant } from "../../domain/Invariant.ts"
 import * as Level from "../../domain/level/Level.ts"
 import { clusterKeyIdOf } from "../../domain/members/ClusterKeyId.ts"
+import { levelOf } from "../../domain/members/Members.ts"
 import * as NodeKey from "../../domain/peer/NodeKey.ts"
 import { AccessAdmin, type KeyUse } from "../../services/administration/AccessAdmin.ts"
 import type { AdminLock } from "../../services/administration/AdminLock.ts"
@@ -24,7 +31,7 @@ import { ClusterKey } from "../../services/encryption/ClusterKey.ts"
 import { AppliedState } from "../../services/engine/AppliedState.ts"
 import { RaftEngine } from "../../services/engine/RaftEngine.ts"
 import { Sidecar } from "../../services/engine/Sidecar.ts"
-import type { NodeConfig } from "../../services/node/NodeConfig.ts"
+import { NodeConfig } from "../../services/node/NodeConfig.ts"
 import { Coordinator } from "../../services/requests/Coordinator.ts"
 import type { StateStore } from "../../services/storage/StateStore.ts"
 import * as DeletedPast from "./DeletedPast.ts"
@@ -35,7 +42,9 @@ import * as RevokedClientCleanup from "./RevokedClientCleanup.ts"
 const refusals = {
   KeyUnknown: "noKeys",
   NameTaken: "nameTaken",
+  NameUnknown: "nameUnknown",
   Refused: "levelTooLow",
+  TooLarge: "prefixesTooLong",
   TooMany: "tooMany"
 } as const
 
@@ -44,6 +53,9 @@ const wasAlreadySo = ({ _tag }: AccessOutcome): Effect.Effect<boolean, AccessRef
   _tag === "Applied" || _tag === "AlreadySo"
     ? Effect.succeed(_tag === "AlreadySo")
     : Effect.fail(new AccessRefused({ reason: refusals[_tag] }))
+
+const hasUselessPrefix = ({ otherPrefixes, prefix, role }: Rights): boolean =>
+  (prefix.length > 0 || otherPrefixes !== undefined) && !usesKeys(role)
 
 const make = Effect.gen(function* () {
   const applied = yield* AppliedState
@@ -56,6 +68,13 @@ const make = Effect.gen(function* () {
   const seenKeys = yield* makeSeenKeys
   const remains = yield* RevokedClientCleanup.make
   const proposeGrant = yield* DeletedPast.make
+  const { keepHistoryBytes } = yield* NodeConfig
+  /** Only the operator closes the way back to release 2.0.0. A new leader may not have applied the rise. */
+  const requireLevel = Effect.gen(function* () {
+    if (applied.members.level < Level.severalPrefixes) yield* engine.readIndex
+    if (applied.members.level < Level.severalPrefixes)
+      return yield* new AccessRefused({ reason: "needsLevel" })
+  })
   return AccessAdmin.of({
     ...seenKeys,
     current: () => applied.members.access,
@@ -64,10 +83,9 @@ const make = Effect.gen(function* () {
     add: Effect.fnUntraced(function* (grant) {
       yield* leadingTerm
       if (cluster.current() === undefined) return yield* new AccessRefused({ reason: "noKeys" })
-      if (grant.prefix.length > 0 && !usesKeys(grant.role)) {
-        return yield* new AccessRefused({ reason: "prefixUseless" })
-      }
-      const requiredLevel = grant.role === "backup" ? Level.clusterKeyRenewal : Level.clientGrants
+      if (hasUselessPrefix(grant)) return yield* new AccessRefused({ reason: "prefixUseless" })
+      if (grant.otherPrefixes !== undefined) yield* requireLevel
+      const requiredLevel = levelOf(grant)
       if (applied.members.level < requiredLevel) yield* raiseLevel(requiredLevel)
       const outcome = yield* proposeGrant(grant, yield* leadingTerm)
       const wasAlready = yield* wasAlreadySo(outcome)
@@ -75,6 +93,18 @@ const make = Effect.gen(function* () {
       const key = cluster.current()
       invariant(key !== undefined, "a cluster with data keys also has a cluster key")
       return { fingerprint: NodeKey.pinOf(key), wasAlready }
+    }),
+    change: Effect.fnUntraced(function* (name, rights) {
+      const term = yield* leadingTerm
+      if (hasUselessPrefix(rights)) return yield* new AccessRefused({ reason: "prefixUseless" })
+      yield* requireLevel
+      const outcome = yield* coordinator.changeAccess(
+        { _tag: "ChangeAccess", name, rights, hidesPast: keepHistoryBytes === 0 },
+        { term }
+      )
+      const wasAlready = yield* wasAlreadySo(outcome)
+      invariant(outcome.before !== undefined, "a successful change reports the earlier rights")
+      return { before: rightsOf(outcome.before), wasAlready }
     }),
     renewKey: Effect.fnUntraced(function* (keyId) {
       yield* leadingTerm

@@ -1,5 +1,5 @@
 /**
- * Proposes a grant so that the new client cannot read what was deleted under its prefix (SPEC §22).
+ * Proposes a grant so that the new client cannot read what was deleted under its prefixes (SPEC §22).
  *
  * If the history holds such a deletion, the entries before the grant start the history again.
  * Proof: `test/layers/administration/DeletedPast.test.ts`.
@@ -9,8 +9,9 @@ import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"
 import { asBuffer } from "../../domain/bytes/ByteReader.ts"
 import * as Envelope from "../../domain/encryption/Envelope.ts"
-import { type Grant, includes } from "../../domain/grants/Access.ts"
+import type { Grant } from "../../domain/grants/Access.ts"
 import { AccessRefused } from "../../domain/grants/Errors.ts"
+import * as Rights from "../../domain/grants/Rights.ts"
 import type { Revision, Term } from "../../domain/Ids.ts"
 import * as StateScan from "../../domain/integrity/StateScan.ts"
 import * as Span from "../../domain/kv/Span.ts"
@@ -55,13 +56,18 @@ export const make = Effect.gen(function* () {
     return finding
   })
 
-  const mayReadPast = ({ name, prefix, role }: Grant): boolean =>
-    keepHistoryBytes > 0 ||
-    !includes(role, "read") ||
-    applied.members.access.has(name) ||
-    [...applied.members.access.values()].some(
-      (other) => includes(other.role, "read") && Buffer.compare(other.prefix, prefix) === 0
-    )
+  const readsWholePast = (other: Grant, prefix: Uint8Array): boolean =>
+    Rights.prefixesOf(other).some((own) => Buffer.compare(own.prefix, prefix) === 0) &&
+    Rights.pastOf(other, { _tag: "Prefix", prefix }) <= (applied.history?.since ?? 0)
+
+  /** Returns the grant's prefixes whose deletions must be hidden. */
+  const unreadPrefixesOf = (grant: Grant): ReadonlyArray<Uint8Array> => {
+    const { access } = applied.members
+    if (keepHistoryBytes > 0 || access.has(grant.name)) return []
+    return Rights.prefixesOf(grant)
+      .map(({ prefix }) => prefix)
+      .filter((prefix) => ![...access.values()].some((other) => readsWholePast(other, prefix)))
+  }
 
   return Effect.fnUntraced(function* (grant: Grant, term: Term) {
     const propose = (restartsHistory: boolean) =>
@@ -70,9 +76,10 @@ export const make = Effect.gen(function* () {
         { term },
         restartsHistory && History.isKept(applied.history) ? applied.history : undefined
       )
-    if (mayReadPast(grant)) return yield* propose(false)
+    const prefixes = unreadPrefixesOf(grant)
+    if (prefixes.length === 0) return yield* propose(false)
     const unscanned = applied.revision + 1
-    const isDeletion = deletionTestOf(grant.prefix)
+    const isDeletion = deletionTestOf(prefixes)
     const finding = yield* scan(isDeletion, 1)
     // Damage may hide a deletion, and a node halts at a damaged row that it must remove.
     if (finding === "damage") return yield* new AccessRefused({ reason: "historyDamaged" })
@@ -93,11 +100,11 @@ type DeletionTest = (row: Row, nowMillis: number) => boolean
  * An expired value counts, because the entry that deletes it may follow the grant. The key of a lock's waiter
  * has no value to hide, so its removal counts only if the history holds one, as for an election's candidate.
  */
-function deletionTestOf(prefix: Uint8Array): DeletionTest {
+function deletionTestOf(prefixes: ReadonlyArray<Uint8Array>): DeletionTest {
   const waitersWithValue = new Set<string>()
   return (row, nowMillis) => {
     const key = HistoryRecord.keyOf(row)
-    if (!Span.startsWith(key, prefix)) return false
+    if (!prefixes.some((prefix) => Span.startsWith(key, prefix))) return false
     const waiter = WaiterKey.isMarked(key) ? asBuffer(key).toString("latin1") : undefined
     if (HistoryRecord.isRemoval(row.value))
       return waiter === undefined || waitersWithValue.has(waiter)

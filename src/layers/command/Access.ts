@@ -1,7 +1,7 @@
 /**
- * `sealog access`: manages the clients that may use the cluster, and the role of each client (SPEC §21).
+ * `sealog access`: manages the clients that may use the cluster, and the rights of each client (SPEC §21).
  *
- * Proof: `test/e2e/Access.test.ts`, `test/layers/command/Slips.test.ts`.
+ * Proof: `test/e2e/Access.test.ts`, `test/layers/command/Slips.test.ts`, `AccessPrefix.test.ts`.
  */
 import * as Cause from "effect/Cause"
 import * as Argument from "effect/cli/Argument"
@@ -14,8 +14,10 @@ import * as Redacted from "effect/Redacted"
 import * as FailureMeaning from "../../domain/api/FailureMeaning.ts"
 import type { SuccessOf } from "../../domain/api/Operations.ts"
 import * as Endpoint from "../../domain/Endpoint.ts"
-import { type Grant, roles } from "../../domain/grants/Access.ts"
+import * as Access from "../../domain/grants/Access.ts"
+import { GrantInvalid } from "../../domain/grants/Errors.ts"
 import * as PrefixPattern from "../../domain/grants/PrefixPattern.ts"
+import * as Rights from "../../domain/grants/Rights.ts"
 import type { FileState } from "../../domain/grants/UsedClusterKeys.ts"
 import { namePattern, type Pin } from "../../domain/Ids.ts"
 import * as Limits from "../../domain/Limits.ts"
@@ -72,40 +74,60 @@ const grantInto = Effect.fnUntraced(function* (
     yield* Effect.uninterruptible(Effect.andThen(remove, save(fingerprint)))
 })
 
+const prefixFlag = (flag: string, description: string) =>
+  Flag.String(flag).pipe(
+    Flag.withMetavar("TEXT"),
+    Flag.withDescription(description),
+    Flag.filterMap(
+      (text) => Option.fromUndefinedOr(PrefixPattern.prefixOf(text)),
+      () => `Expected another ending: ${PrefixPattern.advice}`
+    ),
+    Flag.filter(
+      (text) => Buffer.byteLength(text) <= Limits.keyBytesMax,
+      () => `Expected at most ${Limits.keyBytesMax} bytes`
+    ),
+    Flag.map((text): Uint8Array => Buffer.from(text)),
+    Flag.atLeast(0)
+  )
+
+const rightsFlags = {
+  role: Flag.Literals("role", Access.roles).pipe(
+    Flag.withDescription(
+      "Role of the client. `write` includes `read`, and `admin` allows everything. Every role can fetch metrics"
+    )
+  ),
+  prefixes: prefixFlag(
+    "prefix",
+    "Restrict the client to keys with this prefix, which must end in a separator such as `/`, or in the wildcard `*`. Repeat the flag for several prefixes"
+  ),
+  readPrefixes: prefixFlag(
+    "read-prefix",
+    `Like --prefix, but the client may only read these keys. A client can have ${Limits.grantPrefixesMax} prefixes in all`
+  )
+}
+
+const invalid = (reason: GrantInvalid["reason"]) => new GrantInvalid({ reason, isOfCommand: true })
+
+function rightsOf(wish: Rights.Wish): Effect.Effect<Access.Rights, GrantInvalid> {
+  const rights = Rights.of(wish)
+  return typeof rights === "string" ? Effect.fail(invalid(rights)) : Effect.succeed(rights)
+}
+
 const add = Command.make(
   "add",
   {
     name,
     ...Client.flags,
-    role: Flag.Literals("role", roles).pipe(
-      Flag.withDescription(
-        "Role of the client. `write` includes `read`, and `admin` allows everything. Every role can fetch metrics"
-      )
-    ),
-    prefix: Flag.String("prefix").pipe(
-      Flag.withMetavar("TEXT"),
-      Flag.withDescription(
-        "Restrict the client to keys with this prefix, which must end in a separator such as `/`, or in the wildcard `*`"
-      ),
-      Flag.filterMap(
-        (text) => Option.fromUndefinedOr(PrefixPattern.prefixOf(text)),
-        () => `Expected another ending: ${PrefixPattern.advice}`
-      ),
-      Flag.filter(
-        (text) => Buffer.byteLength(text) <= Limits.keyBytesMax,
-        () => `Expected at most ${Limits.keyBytesMax} bytes`
-      ),
-      Flags.given
-    ),
+    ...rightsFlags,
     out: Flag.String("out").pipe(
       Flag.withMetavar("FILE"),
       Flag.withDescription("Access file to create for the client; must not exist")
     )
   },
-  Effect.fnUntraced(function* ({ name, out: path, prefix, role, ...options }) {
+  Effect.fnUntraced(function* ({ name, out: path, prefixes, readPrefixes, role, ...options }) {
+    const rights = yield* rightsOf({ role, prefixes, readPrefixes })
     const client = yield* Client.connect(options)
-    const request = { name, role, prefix: prefix ?? "" }
-    const prepared = yield* GrantAccess.prepare(client, request)
+    const prepared = yield* GrantAccess.prepare(client, { name, rights })
     yield* grantInto(path, prepared, (yield* client.encryptionStatus).fingerprint)
     const { endpoints } = prepared
     const isLocal = endpoints.every((endpoint) => Endpoint.isLoopback(Endpoint.parse(endpoint)!))
@@ -116,8 +138,54 @@ const add = Command.make(
   }, Effect.scoped)
 ).pipe(Command.withDescription("Grant a client access and write its access file"))
 
-const scopeOf = ({ prefix }: Grant): string =>
+const keysOf = (prefix: Uint8Array): string =>
   prefix.length === 0 ? "all keys" : `keys with prefix ${Output.printable(prefix)}`
+
+const scopeOf = ({ otherPrefixes = [], prefix }: Access.Rights): string =>
+  [{ prefix, isReadOnly: false }, ...otherPrefixes]
+    .map(({ isReadOnly, prefix }) => `${keysOf(prefix)}${isReadOnly ? " (read only)" : ""}`)
+    .join(", ")
+
+const prefixesOf = (rights: Access.Rights) =>
+  Rights.prefixesOf(rights).map(({ mayWrite, prefix }) => ({
+    ...Output.inBothForms("prefix", prefix),
+    mayWrite
+  }))
+
+const change = Command.make(
+  "change",
+  {
+    name,
+    ...Client.flags,
+    ...rightsFlags,
+    all: Flags.toggle("all", "Let a client with the role `read` or `write` use every key")
+  },
+  Effect.fnUntraced(function* ({ all, name, prefixes, readPrefixes, role, ...options }) {
+    const hasPrefixes = prefixes.length + readPrefixes.length > 0
+    if (!Access.usesKeys(role) && (all || hasPrefixes)) return yield* invalid("keysUseless")
+    if (Access.usesKeys(role) && all === hasPrefixes)
+      return yield* invalid(all ? "prefixAndAll" : "keysNotNamed")
+    const after = yield* rightsOf({ role, prefixes, readPrefixes })
+    const client = yield* Client.connect(options)
+    const { before, wasAlready } = yield* Progress.untilAnswered(
+      GrantAccess.replace(client, { name, rights: after })
+    )
+    const jsonOf = (rights: Access.Rights) => ({ role: rights.role, prefixes: prefixesOf(rights) })
+    const textOf = (rights: Access.Rights) =>
+      `role ${rights.role}${Access.usesKeys(rights.role) ? `, for ${scopeOf(rights)}` : ""}`
+    const result = wasAlready
+      ? "had these rights already"
+      : "has new rights, and keeps its access file"
+    yield* Output.answer({
+      json: { name, before: jsonOf(before), after: jsonOf(after), wasAlready },
+      text: `${name} ${result}\nbefore: ${textOf(before)}\nafter:  ${textOf(after)}`
+    })
+  }, Effect.scoped)
+).pipe(
+  Command.withDescription(
+    "Replace a client's role and prefixes immediately. Its access file stays valid"
+  )
+)
 
 const fileTexts: Readonly<Record<FileState, string>> = {
   current: "up to date",
@@ -143,11 +211,12 @@ const listingOf = (clients: SuccessOf<"AccessList">) => {
   return {
     json: {
       ...(fingerprint && { fingerprint }),
-      clients: clients.map(({ accessFile, name, pin, prefix, role }) => ({
+      clients: clients.map(({ accessFile, name, pin, ...rights }) => ({
         name,
-        role,
+        role: rights.role,
         pin,
-        ...Output.inBothForms("prefix", prefix),
+        ...Output.inBothForms("prefix", rights.prefix),
+        prefixes: prefixesOf(rights),
         ...(accessFile && { accessFile })
       }))
     },
@@ -208,5 +277,5 @@ const open = Client.command(
 
 export const command = Command.make("access").pipe(
   Command.withDescription("Manage which clients may use the cluster, and their roles"),
-  Command.withSubcommands([add, list, remove, open, AccessPem.command, RenewKey.command])
+  Command.withSubcommands([add, change, list, remove, open, AccessPem.command, RenewKey.command])
 )

@@ -109,6 +109,15 @@ export const grantAccess = (
 ): Procedure<GrantAccess.Result, never, GrantAccess.Failure, ClientTransport> =>
   inProgram((client) => GrantAccess.make(client, options))
 
+/**
+ * Replaces a client's role and prefixes, like `sealog access change`. Its access file stays valid, and so do
+ * its connections, sessions and leases. The cluster needs level 13.
+ */
+export const changeAccess = (
+  options: GrantAccess.Options
+): Procedure<GrantAccess.Changed, never, GrantAccess.ChangeFailure, ClientTransport> =>
+  inProgram((client) => GrantAccess.change(client, options))
+
 /** Ends a client's access at once, also on open connections, like `sealog access remove`. */
 export const revokeAccess = (
   name: string

@@ -11,6 +11,7 @@ import { SnapshotApi } from "../../domain/api/SnapshotApi.ts"
 import * as Limits from "../../domain/Limits.ts"
 import { SnapshotSaver } from "../../services/engine/SnapshotSaver.ts"
 import { NodeConfig } from "../../services/node/NodeConfig.ts"
+import { stillAllowed } from "../../services/rpc/RequestCaller.ts"
 import * as Periodic from "../runtime/Periodic.ts"
 import * as RunningClock from "../runtime/RunningClock.ts"
 import * as Requests from "./Requests.ts"
@@ -57,7 +58,11 @@ export const layer = SnapshotApi.toLayer(
       )
 
     return SnapshotApi.of({
-      SnapshotSave: (_, request) => Stream.unwrap(serve(request, Effect.flatMap(save, pace))),
+      SnapshotSave: (_, request) =>
+        Stream.unwrap(serve(request, Effect.flatMap(save, pace))).pipe(
+          // The caller's role can change during the download.
+          Stream.tap(() => Effect.flatten(stillAllowed))
+        ),
       SnapshotProve: ({ begin }, request) => serve(request, prove(begin))
     })
   })

@@ -3,7 +3,8 @@
  * is no longer ready (SPEC §22).
  *
  * Only a few responses are sent before the client acknowledges them (`StreamWindow`), so a slow client costs
- * little memory. Proof: `test/contracts/Watch.ts`, `test/e2e/Watch.test.ts`.
+ * little memory. Proof: `test/contracts/Watch.ts`, `test/e2e/Watch.test.ts`,
+ * `test/layers/operations/ChangeAccess.test.ts`.
  */
 
 import * as Cause from "effect/Cause"
@@ -15,14 +16,20 @@ import type { PayloadOf } from "../../domain/api/Operations.ts"
 import { WatchApi } from "../../domain/api/WatchApi.ts"
 import * as DiskWait from "../../domain/engine/DiskWait.ts"
 import { type NodeStopped, NotLeader } from "../../domain/engine/Errors.ts"
+import { grantOf } from "../../domain/grants/Access.ts"
 import { AccessDenied } from "../../domain/grants/Errors.ts"
+import * as Rights from "../../domain/grants/Rights.ts"
+import type { Revision } from "../../domain/Ids.ts"
+import type { ChangeSet } from "../../domain/watch/Change.ts"
+import { Compacted } from "../../domain/watch/Errors.ts"
+import * as KeyWait from "../../domain/watch/KeyWait.ts"
 import { AccessAdmin } from "../../services/administration/AccessAdmin.ts"
 import { NodeStatus, unreadyOf } from "../../services/node/NodeStatus.ts"
 import type { Room } from "../../services/requests/KvStore.ts"
 import { Watch, type WatchOptions } from "../../services/requests/Watch.ts"
 import { WatchSink } from "../../services/requests/WatchSink.ts"
 import * as ClientChoice from "../../services/rpc/ClientChoice.ts"
-import { stillAllowed } from "../../services/rpc/RequestCaller.ts"
+import { RequestCaller, stillAllowed } from "../../services/rpc/RequestCaller.ts"
 import * as Periodic from "../runtime/Periodic.ts"
 import * as DirectServer from "./DirectServer.ts"
 import { RpcDrain } from "./Drain.ts"
@@ -35,24 +42,41 @@ export const layer = WatchApi.toLayer(
     const { serve } = yield* Requests.make
     const checkAccess = Effect.flatten(stillAllowed)
     const watchEnd = yield* makeWatchEnd
+    const { current } = yield* AccessAdmin
+    /** Fails if a change of the caller's rights hides this revision of the span. */
+    const checkPast = ({ span }: WatchOptions, from: Revision | undefined) =>
+      Effect.withFiber((fiber): Effect.Effect<void, Compacted> => {
+        const caller = fiber.getRef(RequestCaller)
+        const grant = caller._tag === "Client" ? grantOf(current(), caller.pin) : undefined
+        const oldest = (grant === undefined ? 0 : Rights.pastOf(grant, span)) as Revision
+        // A span without any past is outside the client's rights, which `checkAccess` reports.
+        return from !== undefined && from < oldest && Number.isFinite(oldest)
+          ? Effect.fail(new Compacted({ from, oldest }))
+          : Effect.void
+      })
     /**
      * Pulls the next changes, or fails if the watch must end. Racing `pull` against `watchEnd` is cheaper
      * than keeping a queue for each watcher. The cost matters when one change wakes many watchers.
      */
-    const untilEnd = <A, E>(pull: Pull.Pull<ReadonlyArray<A>, E>) =>
+    const untilEnd = <E>(pull: Pull.Pull<ReadonlyArray<ChangeSet>, E>, options: WatchOptions) =>
       Effect.raceFirst(pull, watchEnd).pipe(
         // The end of a key wait reveals a change too.
         Effect.tapError((end) => (Cause.isDone(end) ? checkAccess : Effect.void)),
+        // A stalled watcher may have lost its keys, and regained them.
+        Effect.tap((sets) =>
+          checkPast(options, sets.find(({ changes }) => changes.length > 0)?.revision)
+        ),
         Effect.flatMap((sets) => Effect.as(checkAccess, [sets] as const)),
         // `Authorization` turns this defect back into a failure.
         Effect.catchIf((failure) => failure instanceof AccessDenied, Effect.die)
       )
     const responses = (options: WatchOptions, room: Room) =>
       Stream.transformPull(changes({ ...options, marks: true, room }), (pull) =>
-        Effect.succeed(untilEnd(pull))
+        Effect.succeed(untilEnd(pull, options))
       )
     /** If the client asks for the direct path, the stream carries only the end of the watch. */
     const open = Effect.fnUntraced(function* ({ directId, ...options }: PayloadOf<"Watch">) {
+      if (!KeyWait.isAsked(options)) yield* checkPast(options, options.from)
       const connection = yield* DirectServer.Current
       if (directId === undefined || connection === undefined) {
         return responses(options, (yield* ResponseBudget).streamed)

@@ -9,7 +9,7 @@ import type * as Effect from "effect/Effect"
 import type { CapabilityCheckFailed } from "../../domain/capability/Errors.ts"
 import type { DekUnknown } from "../../domain/encryption/Errors.ts"
 import type { LeaderLost } from "../../domain/engine/Errors.ts"
-import type { Access, Grant } from "../../domain/grants/Access.ts"
+import type { Access, Grant, Rights } from "../../domain/grants/Access.ts"
 import type { AccessRefused } from "../../domain/grants/Errors.ts"
 import type { FileState } from "../../domain/grants/UsedClusterKeys.ts"
 import type { KeyId, Pin } from "../../domain/Ids.ts"
@@ -21,6 +21,12 @@ export interface Granted {
   /** The fingerprint by which the client recognizes the cluster. */
   readonly fingerprint: Pin
   /** True if the client already had this grant, so the call changed nothing. */
+  readonly wasAlready: boolean
+}
+
+export interface Changed {
+  readonly before: Rights
+  /** True if the client already had these rights, so the call changed nothing. */
   readonly wasAlready: boolean
 }
 
@@ -70,7 +76,7 @@ export class AccessAdmin extends Context.Service<
     readonly confirmed: Effect.Effect<void, ReadRejection>
     /**
      * Gives a client access to the cluster. If the cluster's level is too low to store grants, the call first
-     * raises the level. Raising the level cannot be undone.
+     * raises the level. Raising the level cannot be undone. Several prefixes are refused below their level.
      */
     readonly add: (
       grant: Grant
@@ -82,6 +88,11 @@ export class AccessAdmin extends Context.Service<
       | MembershipChangeInProgress
       | ProposeFailure
     >
+    /** Replaces a client's role and prefixes. This takes effect at once, also on open connections. */
+    readonly change: (
+      name: string,
+      rights: Rights
+    ) => Effect.Effect<Changed, AccessRefused | LeaderLost | ProposeFailure>
     /**
      * Derives a new cluster key from the active storage DEK, which is this DEK or a newer one. Returns the
      * new fingerprint. If necessary, first raises the cluster's level.

@@ -42,6 +42,8 @@ const expected: Readonly<Record<Role, ReadonlyArray<string>>> = {
   admin: [
     ...[
       "AccessAdd",
+      "AccessAddSeveral",
+      "AccessChange",
       "AccessList",
       "AccessRemove",
       "AccessRenewKey",

@@ -67,6 +67,7 @@ const unlogged = `
   ScrubReadiness EncryptionRoom ScrubPlan ScrubMember PurgeBegin PurgeStatus PurgeFinish SnapshotProve
   MemberAdd MemberInvite MemberPromote MemberRemove LeaderTransfer UpgradeFinish MemberAccept MemberClock
   MemberExpire MemberRoom MemberStanding AccessList AccessAdd AccessRemove AccessOpen AccessRenewKey
+  AccessAddSeveral AccessChange
   RewriteByCopy RotationBegin RotationFinish UpgradeToNewest
   AccessSeen AccessUsers ReplicaRead ReplicaPropose ReplicaProposeOnce ReplicaOpenSession ReplicaCloseSession`
   .trim()

@@ -77,6 +77,20 @@ describe("the table of access grants", () => {
     })
   })
 
+  it("encodes several prefixes and a change of rights to the expected fixed bytes", () => {
+    const pin = "ab".repeat(32) as Pin
+    const otherPrefixes = [{ prefix: Buffer.from("s/"), isReadOnly: true }]
+    const rights = { role: "write", prefix: Buffer.from("o/"), otherPrefixes } as const
+    const [head, others] = ["036170700200026f2f", "01010002732f"]
+    for (const [command, hex] of [
+      [{ _tag: "GrantAccess", grant: { name: "app", pin, ...rights } }, `0806${head}${pin}${others}`],
+      [{ _tag: "ChangeAccess", name: "app", rights, hidesPast: true }, `0807${head}${others}01`]
+    ] as const) {
+      expect(AccessCommand.encode(command).toString("hex")).toBe(hex)
+      expect(Result.getOrThrow(AccessCommand.decode(Buffer.from(hex, "hex")))).toEqual(command)
+    }
+  })
+
   it("refuses a malformed command, such as one with an invalid name or role", () => {
     for (const hex of [
       "0802026120",

@@ -88,7 +88,7 @@ describe("the codec of a log entry's payload", () => {
     for (const [opcode, knownSubTags] of [
       [0x05, [1, 2, 3, 4, 5, 6, 7]],
       [0x06, [1, 2]],
-      [0x08, [1, 2, 3, 4, 5]]
+      [0x08, [1, 2, 3, 4, 5, 6, 7]]
     ] as const) {
       for (let subTag = 0; subTag < 256; subTag++) {
         const failure = failureOf(Payload.decode(Uint8Array.of(opcode, subTag, 0)))

@@ -119,6 +119,7 @@ const grant: Grant = {
   prefix: Buffer.from("orders/"),
   pin: "cd".repeat(32) as Pin
 }
+const otherPrefixes = [{ prefix: Buffer.from("shared/"), isReadOnly: true }]
 const accessible: Members.Members = { ...members, level: 3, access: new Map([["app", grant]]) }
 const renewed: Members.Members = { ...accessible, level: 4, clusterKeyId: key(5) }
 const seen = [key(0), key(5)].map((keyId) => ({ keyId, day: 20_444 }))
@@ -126,6 +127,12 @@ const recorded: Members.Members = {
   ...renewed,
   level: 10,
   access: new Map([["app", { ...grant, seen }]])
+}
+const past = [{ prefix: grant.prefix, since: 7 as Revision }]
+const widened: Members.Members = {
+  ...renewed,
+  level: 13,
+  access: new Map([["app", { ...grant, otherPrefixes, past, seen }]])
 }
 
 const delivery = { keyId: key(1), wrapped }
@@ -202,7 +209,7 @@ const tables: ReadonlyArray<Decoder> = [
   codec({
     name: "members-table",
     modules: ["domain/members/MembersRecord.ts", "domain/members/Member.ts"],
-    seeds: [members, accessible, renewed, recorded].map((state) => seedOf(rowsOf(state))),
+    seeds: [members, accessible, renewed, recorded, widened].map((state) => seedOf(rowsOf(state))),
     seal: sealedRows("members"),
     refusals: corrupted,
     decode: (bytes) => MembersRecord.decodeTable(groupId, tableOf(bytes)),
@@ -284,6 +291,13 @@ const entries: ReadonlyArray<Decoder> = [
     modules: ["domain/grants/AccessCommand.ts"],
     seeds: [
       AccessCommand.encode({ _tag: "GrantAccess", grant }),
+      AccessCommand.encode({ _tag: "GrantAccess", grant: { ...grant, otherPrefixes } }),
+      AccessCommand.encode({
+        _tag: "ChangeAccess",
+        name: "app",
+        rights: { ...grant, otherPrefixes },
+        hidesPast: true
+      }),
       AccessCommand.encode({ _tag: "RenewClusterKey", keyId: key(5) }),
       AccessCommand.encode({ _tag: "RevokeAccess", name: "app" }),
       AccessCommand.encode({ _tag: "ClusterKeySeen", pin: grant.pin, keyId: key(5), day: 20_444 })

@@ -27,6 +27,8 @@ describe("a client's `ClusterOperations` service", () => {
           (tag) => !methods.some((method) => method.toLowerCase() === tag.toLowerCase())
         )
         expect(left.filter((tag) => !/^(Kv|Lease|Purge|Watch)/.test(tag)).toSorted()).toEqual([
+          // `grantAccess` and `changeAccess` send these.
+          ...["AccessAddSeveral", "AccessChange"],
           ...["AccessSeen", "AccessUsers", "CheckHealth", "CheckPage", "CheckScan", "CheckVerdict"],
           // `encryptEverything` asks for these.
           ...["EncryptionPreflight", "EncryptionRoom"],

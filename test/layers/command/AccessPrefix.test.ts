@@ -39,3 +39,28 @@ it.live("`access add` needs a prefix that ends in a separator or in `*`", () =>
     })
   })
 )
+
+it.live("`access change` prints both rights, and a forgotten prefix opens no key", () =>
+  Effect.gen(function* () {
+    const directory = yield* Process.temporaryDirectory
+    const { address } = yield* servedNode
+    const environment: Record<string, string> = { SEALOG_ENDPOINT: address }
+    const sealog = (line: string, ...rest: ReadonlyArray<string>) =>
+      CommandInProcess.run([...line.split(" "), ...rest], { environment })
+    const [admin, team] = [join(directory, "admin"), join(directory, "team")]
+    yield* sealog("encryption enable-storage-envelope")
+    yield* sealog("access add admin --role admin --out", admin)
+    environment.SEALOG_ACCESS = admin
+    const add = "access add team --role write --read-prefix s/"
+    Process.assertRefused(yield* sealog(`${add} --out`, team), /needs a --prefix/)
+    yield* sealog(`${add} --prefix a/ --prefix b/ --out`, team)
+    const scope = "keys with prefix a/, keys with prefix b/, keys with prefix s/ (read only)"
+    expect((yield* sealog("access list")).stdout).toContain(scope)
+
+    Process.assertRefused(yield* sealog("access change team --role write"), /pass --all/)
+    Process.assertRefused(yield* sealog("access change other --role metrics"), /no client has/)
+    expect((yield* sealog("access change team --role read --all")).stdout).toContain(
+      `before: role write, for ${scope}\nafter:  role read, for all keys`
+    )
+  })
+)

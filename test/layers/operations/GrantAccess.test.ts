@@ -139,15 +139,20 @@ it.live("only `all: true` opens every key, and invalid options grant nothing", (
     const refusals = {
       roleUnknown: [{}, { role: "owner", all: true }],
       keysNotNamed: ["read", "write"].flatMap((role) =>
-        [{}, { prefix: "" }, { prefix: undefined }, { prefix: null }, { all: false }].map(
-          (keys) => ({ role, ...keys })
-        )
+        [
+          {},
+          { prefix: "" },
+          { prefix: undefined },
+          { prefix: null },
+          { prefix: [] },
+          { all: false }
+        ].map((keys) => ({ role, ...keys }))
       ),
       keysUseless: ["admin", "backup", "metrics"].flatMap((role) =>
         [{ prefix: "a/" }, { prefix: "" }, { all: true }].map((keys) => ({ role, ...keys }))
       ),
       prefixAndAll: [{ role: "read", prefix: "a/", all: true }],
-      prefixInvalid: [`${"é".repeat(512)}/`, "\ud800/", 7, [], new Uint8Array()].map((prefix) => ({
+      prefixInvalid: [`${"é".repeat(512)}/`, "\ud800/", 7, [7], new Uint8Array()].map((prefix) => ({
         role: "read",
         prefix
       }))

@@ -3,6 +3,7 @@
  * if an operation that changes something has no row here.
  */
 import type * as Operations from "../../../src/domain/api/Operations.ts"
+import * as Access from "../../../src/domain/grants/Access.ts"
 import * as Level from "../../../src/domain/level/Level.ts"
 import * as Invitation from "../../../src/domain/peer/Invitation.ts"
 import { hasPlaintext, type SimulatedDisk } from "../SimulatedDisk.ts"
@@ -78,7 +79,14 @@ export const claims: { readonly [T in Operations.Tag]?: Claim<T> } = {
       sidecar.active[purpose] === result.keyId &&
       result.keyId !== (replaces ?? initial.sidecar.active[purpose]),
     touches: ({ sidecar }, { purpose }) => sidecar.active[purpose],
-    rivals: ["EnableStorageEnvelope", "AccessAdd", "AccessRenewKey", "SlotsRemove", "MemberRemove"]
+    rivals: [
+      "EnableStorageEnvelope",
+      "AccessAdd",
+      "AccessAddSeveral",
+      "AccessRenewKey",
+      "SlotsRemove",
+      "MemberRemove"
+    ]
   },
   RetireDek: {
     holds: (state, { payload }) => !hasKey(state, payload.keyId),
@@ -180,17 +188,33 @@ export const claims: { readonly [T in Operations.Tag]?: Claim<T> } = {
   AccessAdd: {
     holds: ({ members }, { payload }) => members.access.get(payload.name)?.pin === payload.pin,
     touches: ({ members }, { name }) => members.access.has(name),
-    rivals: ["AccessRemove"]
+    rivals: ["AccessAddSeveral", "AccessRemove"]
+  },
+  AccessAddSeveral: {
+    holds: ({ members }, { payload }) => {
+      const grant = members.access.get(payload.name)
+      return grant !== undefined && Access.equals(grant, payload)
+    },
+    touches: ({ members }, { name }) => members.access.has(name),
+    rivals: ["AccessAdd", "AccessRemove"]
+  },
+  AccessChange: {
+    holds: ({ members }, { payload }) => {
+      const grant = members.access.get(payload.name)
+      return grant !== undefined && Access.hasSameRights(grant, payload.rights)
+    },
+    touches: ({ members }, { name }) => members.access.get(name)?.otherPrefixes?.length,
+    rivals: ["AccessAdd", "AccessAddSeveral", "AccessRemove"]
   },
   AccessRemove: {
     holds: ({ members }, { payload }) => !members.access.has(payload.name),
     touches: ({ members }, { name }) => members.access.has(name),
-    rivals: ["AccessAdd"]
+    rivals: ["AccessAdd", "AccessAddSeveral"]
   },
   AccessOpen: {
     holds: ({ members }) => members.access.size === 0 && !members.isClosed,
     touches: ({ members }) => members.isClosed,
-    rivals: ["AccessAdd", "AccessRemove", "UpgradeFinish", "UpgradeToNewest"]
+    rivals: ["AccessAdd", "AccessAddSeveral", "AccessRemove", "UpgradeFinish", "UpgradeToNewest"]
   },
   AccessRenewKey: {
     holds: (state, { initial, payload, result }) =>

@@ -4,12 +4,14 @@
  */
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
+import * as Stream from "effect/Stream"
 import type { NodeName } from "../../../src/domain/Ids.ts"
 import * as Level from "../../../src/domain/level/Level.ts"
 import * as Invitation from "../../../src/domain/peer/Invitation.ts"
 import * as NodeKey from "../../../src/domain/peer/NodeKey.ts"
 import { version } from "../../../src/domain/Version.ts"
 import * as ChangeKek from "../../../src/layers/operations/ChangeKek.ts"
+import * as GrantAccess from "../../../src/layers/operations/GrantAccess.ts"
 import * as RemoveCompromised from "../../../src/layers/operations/RemoveCompromised.ts"
 import * as RenewKey from "../../../src/layers/operations/RenewKey.ts"
 import * as ReplaceMember from "../../../src/layers/operations/ReplaceMember.ts"
@@ -288,6 +290,17 @@ export const tasks = {
       pin: identityOf(200 + number).pin
     })
   },
+  changeAccess: ({ world }, client) => {
+    const number = world.sim.numbers.below(2)
+    const [name, prefix] = [`app${number}`, Buffer.from("a/")]
+    const otherPrefixes = [{ prefix: Buffer.from("b/"), isReadOnly: false }]
+    const pin = identityOf(200 + number).pin
+    const readPrefix = ["b/", "c/", "d/"].slice(world.sim.numbers.below(4))
+    return Effect.andThen(
+      Effect.ignore(client.addAccess({ name, role: "write", prefix, otherPrefixes, pin })),
+      Stream.runDrain(GrantAccess.change(client, { name, role: "write", prefix: "a/", readPrefix }))
+    )
+  },
   removeAccess: ({ world }, client) => client.removeAccess(`app${world.sim.numbers.below(2)}`),
   openAccess: (_, client) => client.openAccess,
   limitHistory: ({ world }, client) =>
@@ -329,6 +342,7 @@ export const themes: ReadonlyArray<Theme> = [
     "renewKey",
     "renewKey",
     "addAccess",
+    "changeAccess",
     "removeAccess",
     "openAccess",
     "retireDek",

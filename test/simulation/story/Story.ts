@@ -127,8 +127,9 @@ const begin = Effect.fnUntraced(function* (world: World, plan: Plan.Plan) {
 
 /** Returns the newest revision that a grant may have dropped, by starting the history again (SPEC §22). */
 function hiddenByGrants({ claims, history, world }: Stage): number {
-  if (!claims.wasSent("AccessAdd")) return -1
-  if (claims.isOpen("AccessAdd")) return Number.POSITIVE_INFINITY
+  const grants = ["AccessAdd", "AccessAddSeveral"] as const
+  if (!grants.some((tag) => claims.wasSent(tag))) return -1
+  if (grants.some((tag) => claims.isOpen(tag))) return Number.POSITIVE_INFINITY
   const states = [
     history.now,
     ...world.cluster.openNames.map((name) => world.cluster.applier(name))
