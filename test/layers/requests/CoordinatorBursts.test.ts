@@ -50,11 +50,10 @@ const setUp = Effect.gen(function* () {
   return { cluster, hold, lastIndex, leader, on }
 })
 
-/** The first request of a burst finds the leader idle, and gets an entry of its own. */
 const bursts = {
   "transactions of 128 puts": {
     calls: atOnce(40, (at) => putMany(`t${at}`)),
-    appended: { entryCount: 1 + 3, queuedCount: 40 - 1 - 3 * 8 }
+    appended: { entryCount: 3, queuedCount: 40 - 3 * 8 }
   },
   "such transactions in one frame": {
     calls: KvStore.use(({ together }) =>
@@ -87,7 +86,7 @@ const bursts = {
     calls: atOnce(40, () =>
       Kv.txn({ onSuccess: [KvOperation.get("large"), KvOperation.put("a", "v")] })
     ),
-    appended: { entryCount: 1 + 4, queuedCount: 40 - 1 - 4 * 7 }
+    appended: { entryCount: 4, queuedCount: 40 - 4 * 7 }
   },
   "transactions that compare a large value": {
     before: putLarge,
@@ -97,7 +96,7 @@ const bursts = {
         onSuccess: [KvOperation.put("a", "v")]
       })
     ),
-    appended: { entryCount: 1 + 4, queuedCount: 40 - 1 - 4 * 7 }
+    appended: { entryCount: 4, queuedCount: 40 - 4 * 7 }
   },
   "deletions of 1,024 expired keys": {
     calls: atOnce(5, () =>
@@ -155,7 +154,7 @@ it.effect(
       const { depths } = Context.get(cluster.services(leader), Telemetry)
       cluster.network.fate = () => []
       yield* start(on(atOnce(40, (at) => Effect.ignore(putMany(`t${at}`)))))
-      yield* until(() => depths.pendingCount() === 15)
+      yield* until(() => depths.pendingCount() === 40 - 3 * 8)
       yield* until(() => cluster.engine(leader).status().role !== "Leader")
       yield* settled
       expect(depths.pendingCount()).toBe(0)
