@@ -9,7 +9,6 @@ import * as Effect from "effect/Effect"
 import type * as Layer from "effect/Layer"
 import { KvStore } from "../../services/requests/KvStore.ts"
 import * as ByteArguments from "../decorators/ByteArguments.ts"
-import * as WarnOnce from "../decorators/WarnOnce.ts"
 import * as WholePrefix from "./WholePrefix.ts"
 
 /** Selects the keys of a provider. */
@@ -28,8 +27,18 @@ interface Tree {
   value?: Buffer
 }
 
-/** A program may reload its settings every few seconds. */
-const warnOnce = WarnOnce.make()
+/** A warning can name a prefix, and a program may have a prefix for each of its users. */
+const warningsMax = 64
+const warningsOfStores = new WeakMap<KvStore["Service"], Set<string>>()
+
+/** Logs a warning once for each store, because a program may reload its settings every few seconds. */
+const warnOnce = (store: KvStore["Service"], message: string): Effect.Effect<void> =>
+  Effect.suspend(() => {
+    const warnings = warningsOfStores.get(store) ?? new Set<string>()
+    if (warnings.has(message) || warnings.size >= warningsMax) return Effect.void
+    warningsOfStores.set(store, warnings.add(message))
+    return Effect.logWarning(message)
+  })
 
 /**
  * Reads each prefix, which may hold up to 4 MiB, and returns a provider of those values. To see later writes,
