@@ -2,7 +2,7 @@
  * `npm run -s api-reference`: writes the API reference as HTML, and prints the path of its first page.
  *
  * TypeDoc does not support the project's TypeScript, so the first run installs TypeDoc with a TypeScript of
- * its own in `api-reference/`. It fails if an export has no JSDoc, or if a JSDoc has a broken link.
+ * its own in `scripts/api-reference/`. It fails if an export has no JSDoc, or if a JSDoc has a broken link.
  */
 import { spawnSync } from "node:child_process"
 import { join } from "node:path"
@@ -10,7 +10,7 @@ import * as LockedTool from "../test/support/LockedTool.ts"
 import * as ScriptCommand from "./ScriptCommand.ts"
 
 await ScriptCommand.parse("api-reference", {})
-const directory = join(import.meta.dirname, "..", "api-reference")
+const directory = join(import.meta.dirname, "api-reference")
 const typedoc = { directory, command: "typedoc" }
 
 LockedTool.install(typedoc)

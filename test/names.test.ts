@@ -54,7 +54,7 @@ const foreignFlags: Readonly<Record<string, string>> = {
   "docs/reference/run.md": "--init",
   // A benchmark declares a flag by its name in quotes, or as a field.
   "docs/reference/performance.md": matches(
-    codeOf("bench/**/*.ts", "scripts/*.ts"),
+    codeOf("bench/**/*.ts"),
     /(?<="(--)?)[a-z][a-z-]*(?=")|\b[a-z]+(?=:)/g
   )
     .map((name) => `--${name}`)

@@ -1,5 +1,5 @@
 /**
- * One side of `open-bench.ts`: `node store.mjs LIBRARY FOLDER [fill COUNT | get]`. LIBRARY is `sqlite`, or
+ * One side of `bench/open.ts`: `node store.mjs LIBRARY FOLDER [fill COUNT | get]`. LIBRARY is `sqlite`, or
  * the path of a build's `index.js`. Without a task, the process measures one round for each line of stdin.
  *
  * The file is plain JavaScript without Effect, so that SQLite's process loads nothing that it does not need.

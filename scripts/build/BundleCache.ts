@@ -63,7 +63,8 @@ export async function prepare(options: Options): Promise<string | undefined> {
 function digest({ folders, programs }: Options): string {
   const hash = createHash("sha256").update(`${process.version} ${programs.join()}`)
   const patterns = folders.map((folder) => `${folder}/**/*.ts`)
-  for (const path of ["package-lock.json", ...globSync(patterns, { cwd: root }).toSorted()]) {
+  const sources = globSync(patterns, { cwd: root, exclude: ["**/node_modules"] })
+  for (const path of ["package-lock.json", ...sources.toSorted()]) {
     const text = readFileSync(join(root, path))
     hash.update(`\n${path} ${text.length}\n`).update(text)
   }

@@ -3,7 +3,7 @@ import { spawnSync } from "node:child_process"
 import { expect, it } from "vitest"
 import * as BuiltPrograms from "../support/BuiltPrograms.ts"
 
-const script = BuiltPrograms.pathOf("scripts/fuzz.ts")
+const script = BuiltPrograms.pathOf("scripts/verify/fuzz.ts")
 
 const run = (...args: ReadonlyArray<string>) => {
   const { status, stdout } = spawnSync(process.execPath, [script, ...args], { encoding: "utf8" })

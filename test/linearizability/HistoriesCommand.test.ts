@@ -5,7 +5,7 @@ import { tmpdir } from "node:os"
 import { join } from "node:path"
 import { expect, it, onTestFinished } from "vitest"
 
-const script = join(import.meta.dirname, "../../scripts/histories.ts")
+const script = join(import.meta.dirname, "../../scripts/verify/histories.ts")
 const read = (value: string) =>
   `INFO  jepsen.util - 0\t:invoke\t:read\tnil\nINFO  jepsen.util - 0\t:ok\t:read\t${value}\n`
 

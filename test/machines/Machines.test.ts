@@ -5,7 +5,7 @@ import { assert, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Hosts from "./Hosts.ts"
 
-const program = join(import.meta.dirname, "../../scripts/machines.ts")
+const program = join(import.meta.dirname, "../../scripts/verify/machines.ts")
 
 const run = Effect.callback<{ readonly code: number | null; readonly output: string }>((resume) => {
   const child = execFile(process.execPath, [program], (_, stdout, stderr) =>

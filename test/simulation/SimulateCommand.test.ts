@@ -17,7 +17,7 @@ import * as Totals from "./campaign/Totals.ts"
 import * as Program from "./Program.ts"
 import { cells, states } from "./Simulation.ts"
 
-const script = BuiltPrograms.pathOf("scripts/simulate.ts")
+const script = BuiltPrograms.pathOf("scripts/verify/simulate.ts")
 
 const run = (...args: ReadonlyArray<string>) => {
   const { status, stderr, stdout } = spawnSync(process.execPath, [script, ...args], {

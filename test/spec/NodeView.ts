@@ -1,6 +1,6 @@
 /**
- * The part of a node's state on which the model (`spec/cutover.qnt`) and the real core must agree, as one
- * line of text.
+ * The part of a node's state on which the model (`test/spec/model/cutover.qnt`) and the real core must agree,
+ * as one line of text.
  *
  * Two nodes are equal if their lines are equal. The view omits what only one side has: messages in flight,
  * registrations (every opening is registered in advance), and values.

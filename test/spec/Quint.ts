@@ -11,7 +11,7 @@ import { tmpdir } from "node:os"
 import { join } from "node:path"
 import * as LockedTool from "../support/LockedTool.ts"
 
-const directory = join(import.meta.dirname, "..", "..", "spec")
+const directory = join(import.meta.dirname, "model")
 const quint = { directory, command: "quint" }
 export const model = join(directory, "cutover.qnt")
 

@@ -19,8 +19,8 @@ const folders: ReadonlyArray<string> = [
 const programs = [
   "src/main.ts",
   "scripts/demo.ts",
-  "scripts/fuzz.ts",
-  "scripts/simulate.ts",
+  "scripts/verify/fuzz.ts",
+  "scripts/verify/simulate.ts",
   "test/simulation/campaign/SimulateWorker.ts",
   "scripts/start.ts",
   "test/nemesis/NodePreload.ts",

@@ -110,7 +110,7 @@ export const importArrows: Rule = {
   }
 }
 
-/** Tests may import the folders of `scripts`, but not the scripts themselves, which run when imported. */
+/** Tests may import the folders of `scripts`, except `verify`. A script itself runs when it is imported. */
 export const harnessArrows: Rule = {
   name: "tests import no runnable script",
   appliesTo: /^test\//,
@@ -118,14 +118,15 @@ export const harnessArrows: Rule = {
     importsOf(text)
       .filter(({ specifier }) => isRelative(specifier))
       .map(({ specifier }) => posix.join(posix.dirname(path), specifier))
-      .filter((target) => !/^(test|src|examples|scripts\/[^/]+)\//.test(target))
+      .filter((target) => !/^(test|src|examples|scripts\/(?!verify\/)[^/]+)\//.test(target))
       .map((target) => `a test may not import ${target}`)
 }
 
 /** `npm start`, `npm run sealog` and `npm run demo` work without `test`, and so does all that they import. */
 export const commandsNeedNoTests: Rule = {
   name: "user scripts import no test code",
-  appliesTo: /^scripts\/([^/]+\/|(demo|sealog|start|ScriptCommand)\.ts$|with-setup\.mjs$)/,
+  appliesTo:
+    /^scripts\/((?!verify\/)[^/]+\/|(demo|sealog|start|ScriptCommand)\.ts$|with-setup\.mjs$)/,
   report: (path, text) =>
     importsOf(text)
       .filter(({ specifier }) => isRelative(specifier))

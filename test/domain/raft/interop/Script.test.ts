@@ -75,7 +75,7 @@ describe("the runner of etcd's test scripts", () => {
 })
 
 describe("npm run interop, which runs etcd's Raft test scripts,", () => {
-  const program = fileURLToPath(new URL("../../../../scripts/interop.ts", import.meta.url))
+  const program = fileURLToPath(new URL("../../../../scripts/verify/interop.ts", import.meta.url))
   const run = (files: Readonly<Record<string, string>>) => {
     const directory = mkdtempSync(join(tmpdir(), "sealog-interop-"))
     onTestFinished(() => rmSync(directory, { recursive: true, force: true }))

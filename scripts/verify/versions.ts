@@ -10,7 +10,7 @@ import { cpSync, mkdtempSync, readFileSync, rmSync } from "node:fs"
 import { tmpdir } from "node:os"
 import { delimiter, join, relative } from "node:path"
 
-const root = join(import.meta.dirname, "..")
+const root = join(import.meta.dirname, "../..")
 const { engines, peerDependencies } = JSON.parse(readFileSync(join(root, "package.json"), "utf8"))
 /** The native addon for hardware tokens is left out, because `.ci/run` tests its lowest version. */
 const peers = Object.entries<string>(peerDependencies).filter(([name]) => name !== "pkcs11js")

@@ -10,9 +10,9 @@ import { spawnSync } from "node:child_process"
 import { appendFileSync, cpSync, mkdtempSync, readFileSync, rmSync, symlinkSync } from "node:fs"
 import { tmpdir } from "node:os"
 import { join } from "node:path"
-import * as Hosts from "../test/machines/Hosts.ts"
+import * as Hosts from "../../test/machines/Hosts.ts"
 
-const root = join(import.meta.dirname, "..")
+const root = join(import.meta.dirname, "../..")
 const folder = mkdtempSync(join(tmpdir(), "sealog-image-"))
 
 /** Runs a command and returns its stdout. Its stderr goes to the terminal. */

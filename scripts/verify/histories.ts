@@ -9,8 +9,8 @@
 import { performance } from "node:perf_hooks"
 import * as Config from "effect/Config"
 import * as Flag from "effect/cli/Flag"
-import * as HistoryFiles from "../test/linearizability/HistoryFiles.ts"
-import * as ScriptCommand from "./ScriptCommand.ts"
+import * as HistoryFiles from "../../test/linearizability/HistoryFiles.ts"
+import * as ScriptCommand from "../ScriptCommand.ts"
 
 const values = await ScriptCommand.parse("histories", {
   dir: Flag.String("dir").pipe(Flag.withFallbackConfig(Config.String("HISTORIES"))),

@@ -9,9 +9,9 @@ import * as NodeRuntime from "@effect/platform-node/NodeRuntime"
 import * as Flag from "effect/cli/Flag"
 import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"
-import * as Life from "../test/life/Life.ts"
-import * as Postgres from "./processes/Postgres.ts"
-import * as ScriptCommand from "./ScriptCommand.ts"
+import * as Life from "../../test/life/Life.ts"
+import * as Postgres from "../processes/Postgres.ts"
+import * as ScriptCommand from "../ScriptCommand.ts"
 
 const {
   database,

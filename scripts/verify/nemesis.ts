@@ -17,9 +17,9 @@ import * as Flag from "effect/cli/Flag"
 import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
-import * as Campaign from "../test/nemesis/Campaign.ts"
-import { cutoverLies, lies } from "../test/nemesis/Planted.ts"
-import * as ScriptCommand from "./ScriptCommand.ts"
+import * as Campaign from "../../test/nemesis/Campaign.ts"
+import { cutoverLies, lies } from "../../test/nemesis/Planted.ts"
+import * as ScriptCommand from "../ScriptCommand.ts"
 
 class NemesisEnded extends Data.TaggedError("NemesisEnded")<{ readonly message: string }> {}
 

@@ -9,10 +9,10 @@
 import * as Command from "effect/cli/Command"
 import * as Flag from "effect/cli/Flag"
 import * as Effect from "effect/Effect"
-import * as DamageRounds from "../test/damage-rounds/DamageRounds.ts"
-import * as SingleRounds from "../test/damage-rounds/SingleRounds.ts"
-import * as TemporaryDirectory from "./processes/TemporaryDirectory.ts"
-import * as ScriptCommand from "./ScriptCommand.ts"
+import * as DamageRounds from "../../test/damage-rounds/DamageRounds.ts"
+import * as SingleRounds from "../../test/damage-rounds/SingleRounds.ts"
+import * as TemporaryDirectory from "../processes/TemporaryDirectory.ts"
+import * as ScriptCommand from "../ScriptCommand.ts"
 
 const flags = {
   count: Flag.Int("rounds").pipe(

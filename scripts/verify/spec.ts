@@ -13,10 +13,10 @@
 import { readFileSync } from "node:fs"
 import { availableParallelism } from "node:os"
 import * as Flag from "effect/cli/Flag"
-import * as CoreTraces from "../test/spec/CoreTraces.ts"
-import * as Quint from "../test/spec/Quint.ts"
-import * as Verdict from "../test/spec/Verdict.ts"
-import * as ScriptCommand from "./ScriptCommand.ts"
+import * as CoreTraces from "../../test/spec/CoreTraces.ts"
+import * as Quint from "../../test/spec/Quint.ts"
+import * as Verdict from "../../test/spec/Verdict.ts"
+import * as ScriptCommand from "../ScriptCommand.ts"
 
 const values = await ScriptCommand.parse("spec", {
   traces: Flag.Int("traces").pipe(Flag.withDefault(500)),

@@ -1,6 +1,6 @@
 /** The command line of a simulation in which each seed draws one round: `--seeds N --seed S`. */
 import * as Flag from "effect/cli/Flag"
-import * as ScriptCommand from "./ScriptCommand.ts"
+import * as ScriptCommand from "../ScriptCommand.ts"
 
 interface Simulation<Round> {
   readonly drawn: (seed: number) => Round

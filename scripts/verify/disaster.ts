@@ -8,9 +8,9 @@
 import * as Command from "effect/cli/Command"
 import * as Flag from "effect/cli/Flag"
 import * as Effect from "effect/Effect"
-import * as Disaster from "../test/disaster/Disaster.ts"
-import * as KeyDisaster from "../test/disaster/KeyDisaster.ts"
-import * as ScriptCommand from "./ScriptCommand.ts"
+import * as Disaster from "../../test/disaster/Disaster.ts"
+import * as KeyDisaster from "../../test/disaster/KeyDisaster.ts"
+import * as ScriptCommand from "../ScriptCommand.ts"
 
 const command = Command.make(
   "disaster",

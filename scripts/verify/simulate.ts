@@ -14,12 +14,12 @@
  * faults N kinds, unreached N`. In a resumed campaign, it includes the earlier seeds. The exit code is 0 only
  * if there are no violations and no mismatches. Proof: `test/simulation/SimulateCommand.test.ts`.
  */
-import * as Arguments from "../test/simulation/campaign/Arguments.ts"
-import * as Campaign from "../test/simulation/campaign/Campaign.ts"
-import * as Planting from "../test/simulation/campaign/Planting.ts"
-import * as Replay from "../test/simulation/campaign/Replay.ts"
-import * as StoryCampaign from "../test/simulation/story/StoryCampaign.ts"
-import * as ScriptCommand from "./ScriptCommand.ts"
+import * as Arguments from "../../test/simulation/campaign/Arguments.ts"
+import * as Campaign from "../../test/simulation/campaign/Campaign.ts"
+import * as Planting from "../../test/simulation/campaign/Planting.ts"
+import * as Replay from "../../test/simulation/campaign/Replay.ts"
+import * as StoryCampaign from "../../test/simulation/story/StoryCampaign.ts"
+import * as ScriptCommand from "../ScriptCommand.ts"
 
 async function isGood(): Promise<boolean> {
   const mode = Arguments.of(await ScriptCommand.parse("simulate", Arguments.flags))

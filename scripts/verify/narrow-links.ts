@@ -5,7 +5,7 @@
  * A failure prints the command that repeats it. The last line is `seeds N, violations N`. The exit code is 0
  * only if a seed ran and none failed. Proof: `test/simulation/links/NarrowLink.test.ts`.
  */
-import * as NarrowLink from "../test/simulation/links/NarrowLink.ts"
+import * as NarrowLink from "../../test/simulation/links/NarrowLink.ts"
 import * as SeededRounds from "./SeededRounds.ts"
 
 await SeededRounds.run("narrow-links", NarrowLink)

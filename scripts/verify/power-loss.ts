@@ -12,9 +12,9 @@ import * as Flag from "effect/cli/Flag"
 import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
-import * as Campaign from "../test/power-loss/Campaign.ts"
-import * as PlantedBug from "../test/power-loss/PlantedBug.ts"
-import * as ScriptCommand from "./ScriptCommand.ts"
+import * as Campaign from "../../test/power-loss/Campaign.ts"
+import * as PlantedBug from "../../test/power-loss/PlantedBug.ts"
+import * as ScriptCommand from "../ScriptCommand.ts"
 
 /** The campaign found a violation, or its images were too clean to prove anything. */
 class NotAsItMustBe extends Data.TaggedError("NotAsItMustBe")<{ readonly message: string }> {}

@@ -7,8 +7,8 @@ import * as Console from "effect/Console"
 import * as Command from "effect/cli/Command"
 import * as Flag from "effect/cli/Flag"
 import * as Effect from "effect/Effect"
-import * as LedgersFailover from "../test/examples/LedgersFailover.ts"
-import * as ScriptCommand from "./ScriptCommand.ts"
+import * as LedgersFailover from "../../test/examples/LedgersFailover.ts"
+import * as ScriptCommand from "../ScriptCommand.ts"
 
 const command = Command.make(
   "example:ledgers-failover",

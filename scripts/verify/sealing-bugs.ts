@@ -5,23 +5,24 @@
  * then fail on an assertion. The last line is `bugs N, missed N`.
  */
 import { cpSync, readFileSync, symlinkSync, writeFileSync } from "node:fs"
-import { join } from "node:path"
+import { basename, join } from "node:path"
 import * as Command from "effect/cli/Command"
 import * as Flag from "effect/cli/Flag"
 import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
-import * as SealingBugs from "../test/layers/node/SealingBugs.ts"
-import * as LongRun from "./processes/LongRun.ts"
-import * as TemporaryDirectory from "./processes/TemporaryDirectory.ts"
-import * as ScriptCommand from "./ScriptCommand.ts"
+import * as SealingBugs from "../../test/layers/node/SealingBugs.ts"
+import * as LongRun from "../processes/LongRun.ts"
+import * as TemporaryDirectory from "../processes/TemporaryDirectory.ts"
+import * as ScriptCommand from "../ScriptCommand.ts"
 
 class BugsMissed extends Data.TaggedError("BugsMissed")<{ readonly message: string }> {}
 
-const root = join(import.meta.dirname, "..")
+const root = join(import.meta.dirname, "../..")
 
 const copyCheckout = Effect.map(TemporaryDirectory.make("sealing-bugs"), (copy) => {
+  const filter = (path: string) => basename(path) !== "node_modules"
   for (const name of ["src", "test", "scripts", "package.json", "vitest.config.ts"]) {
-    cpSync(join(root, name), join(copy, name), { recursive: true })
+    cpSync(join(root, name), join(copy, name), { recursive: true, filter })
   }
   symlinkSync(join(root, "node_modules"), join(copy, "node_modules"))
   return copy

@@ -7,10 +7,10 @@
  * last three counts are 0. Proof: `test/fuzz/Fuzz.test.ts`, `FuzzCommand.test.ts`.
  */
 import * as Flag from "effect/cli/Flag"
-import * as DecoderList from "../test/fuzz/DecoderList.ts"
-import * as PlantedDecoders from "../test/fuzz/PlantedDecoders.ts"
-import * as Supervisor from "../test/fuzz/Supervisor.ts"
-import * as ScriptCommand from "./ScriptCommand.ts"
+import * as DecoderList from "../../test/fuzz/DecoderList.ts"
+import * as PlantedDecoders from "../../test/fuzz/PlantedDecoders.ts"
+import * as Supervisor from "../../test/fuzz/Supervisor.ts"
+import * as ScriptCommand from "../ScriptCommand.ts"
 
 const values = await ScriptCommand.parse("fuzz", {
   inputs: Flag.Int("inputs").pipe(Flag.withDefault(100_000)),

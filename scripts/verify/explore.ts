@@ -6,9 +6,9 @@
  * With `--planted`, every planted bug must also be found. `test/exploration/README.md` lists the flags.
  * Proof: `test/exploration/Exploration.test.ts`.
  */
-import * as Exploration from "../test/exploration/Exploration.ts"
-import * as Flags from "../test/exploration/Flags.ts"
-import * as ScriptCommand from "./ScriptCommand.ts"
+import * as Exploration from "../../test/exploration/Exploration.ts"
+import * as Flags from "../../test/exploration/Flags.ts"
+import * as ScriptCommand from "../ScriptCommand.ts"
 
 const values = await ScriptCommand.parse("explore", Flags.options)
 let plan: Exploration.Plan

@@ -5,7 +5,7 @@
  * A failure prints the command that repeats it. The last line is `seeds N, violations N`. The exit code is 0
  * only if a seed ran and none failed. Proof: `test/simulation/disks/SlowDisks.test.ts`.
  */
-import * as SlowDisks from "../test/simulation/disks/SlowDisks.ts"
+import * as SlowDisks from "../../test/simulation/disks/SlowDisks.ts"
 import * as SeededRounds from "./SeededRounds.ts"
 
 await SeededRounds.run("slow-disks", SlowDisks)

@@ -14,11 +14,11 @@ import { performance } from "node:perf_hooks"
 import * as NodeRuntime from "@effect/platform-node/NodeRuntime"
 import * as Flag from "effect/cli/Flag"
 import * as Effect from "effect/Effect"
-import * as Hosts from "../test/machines/Hosts.ts"
-import * as Machines from "../test/machines/Machines.ts"
-import * as Report from "./demo/Report.ts"
-import { NotAsItMustBe } from "./demo/Scenes.ts"
-import * as ScriptCommand from "./ScriptCommand.ts"
+import * as Hosts from "../../test/machines/Hosts.ts"
+import * as Machines from "../../test/machines/Machines.ts"
+import * as Report from "../demo/Report.ts"
+import { NotAsItMustBe } from "../demo/Scenes.ts"
+import * as ScriptCommand from "../ScriptCommand.ts"
 
 const values = await ScriptCommand.parse("machines", {
   record: Flag.String("record").pipe(Flag.withDefault(undefined))

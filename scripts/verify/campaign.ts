@@ -15,10 +15,10 @@ import * as Command from "effect/cli/Command"
 import * as Flag from "effect/cli/Flag"
 import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
-import * as PlantedBugs from "../test/simulation/PlantedBugs.ts"
-import * as LongRun from "./processes/LongRun.ts"
-import * as Postgres from "./processes/Postgres.ts"
-import * as ScriptCommand from "./ScriptCommand.ts"
+import * as PlantedBugs from "../../test/simulation/PlantedBugs.ts"
+import * as LongRun from "../processes/LongRun.ts"
+import * as Postgres from "../processes/Postgres.ts"
+import * as ScriptCommand from "../ScriptCommand.ts"
 
 class CampaignFailed extends Data.TaggedError("CampaignFailed")<{ readonly message: string }> {}
 
@@ -48,7 +48,7 @@ const turns: ReadonlyArray<() => Turn> = [
 const pickRandom = (names: ReadonlyArray<string>): string => names[randomInt(names.length)]!
 
 const run = ([script, ...line]: Turn) =>
-  LongRun.run(process.execPath, [`scripts/${script}.ts`, ...line])
+  LongRun.run(process.execPath, [`scripts/verify/${script}.ts`, ...line])
 
 const command = Command.make(
   "campaign",

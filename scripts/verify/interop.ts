@@ -7,8 +7,8 @@
  */
 import * as Config from "effect/Config"
 import * as Flag from "effect/cli/Flag"
-import * as Folder from "../test/domain/raft/interop/Folder.ts"
-import * as ScriptCommand from "./ScriptCommand.ts"
+import * as Folder from "../../test/domain/raft/interop/Folder.ts"
+import * as ScriptCommand from "../ScriptCommand.ts"
 
 const values = await ScriptCommand.parse("interop", {
   dir: Flag.String("dir").pipe(Flag.withFallbackConfig(Config.String("RAFT_TESTDATA")))

@@ -12,9 +12,9 @@ import * as Console from "effect/Console"
 import * as Command from "effect/cli/Command"
 import * as Flag from "effect/cli/Flag"
 import * as Effect from "effect/Effect"
-import { RunFailure } from "../test/workflow-rounds/Application.ts"
-import * as WorkflowRounds from "../test/workflow-rounds/WorkflowRounds.ts"
-import { runMain, say } from "./ScriptCommand.ts"
+import { RunFailure } from "../../test/workflow-rounds/Application.ts"
+import * as WorkflowRounds from "../../test/workflow-rounds/WorkflowRounds.ts"
+import { runMain, say } from "../ScriptCommand.ts"
 
 const command = Command.make(
   "workflow-rounds",

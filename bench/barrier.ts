@@ -14,13 +14,13 @@ import * as Flag from "effect/cli/Flag"
 import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
+import * as Writers from "../scripts/demo/Writers.ts"
+import * as Cluster from "../scripts/processes/Cluster.ts"
+import * as NodeProcess from "../scripts/processes/NodeProcess.ts"
+import * as TemporaryDirectory from "../scripts/processes/TemporaryDirectory.ts"
+import * as ScriptCommand from "../scripts/ScriptCommand.ts"
 import * as RpcClientSocket from "../src/layers/client/RpcClientSocket.ts"
 import { summaryOf } from "../test/support/Summary.ts"
-import * as Writers from "./demo/Writers.ts"
-import * as Cluster from "./processes/Cluster.ts"
-import * as NodeProcess from "./processes/NodeProcess.ts"
-import * as TemporaryDirectory from "./processes/TemporaryDirectory.ts"
-import * as ScriptCommand from "./ScriptCommand.ts"
 
 class BarrierRefused extends Data.TaggedError("BarrierRefused")<{ readonly message: string }> {}
 

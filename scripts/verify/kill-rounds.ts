@@ -9,9 +9,9 @@
 import * as Command from "effect/cli/Command"
 import * as Flag from "effect/cli/Flag"
 import * as Effect from "effect/Effect"
-import * as KillRounds from "../test/kill-rounds/KillRounds.ts"
-import * as Report from "../test/kill-rounds/Report.ts"
-import * as ScriptCommand from "./ScriptCommand.ts"
+import * as KillRounds from "../../test/kill-rounds/KillRounds.ts"
+import * as Report from "../../test/kill-rounds/Report.ts"
+import * as ScriptCommand from "../ScriptCommand.ts"
 
 const command = Command.make(
   "kill-rounds",
