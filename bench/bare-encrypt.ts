@@ -1,8 +1,8 @@
 /**
- * The work of `encryption enable` in a bare Node and LMDB program, for `bench:encrypt`: no Raft, no clients
- * and no sealed names. It seals each value in place, copies the file while it opens each value, and reads the
- * copy. Nonces and checksums cost what Sealog's cost. It is an `AskedProcess`, and takes a directory
- * and the size of a value.
+ * The work of `encryption enable` in a bare Node and LMDB program, for `bench -- encrypt`: no Raft, no
+ * clients and no sealed names. It seals each value in place, copies the file while it opens each value, and
+ * reads the copy. Nonces and checksums cost what Sealog's cost. It is an `AskedProcess`, and takes a
+ * directory and the size of a value.
  */
 import * as Crypto from "node:crypto"
 import { join } from "node:path"

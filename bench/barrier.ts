@@ -1,5 +1,5 @@
 /**
- * `npm run -s barrier -- --clusters 20`: measures how long a fault-free cutover blocks writes.
+ * `npm run -s bench -- barrier --clusters 20`: measures how long a fault-free cutover blocks writes.
  *
  * Each cluster is three new processes. Clients write through all three while the cluster enters both
  * encryption phases. The leader reports how long its barrier was closed and how long each step took.
@@ -89,7 +89,7 @@ const run = Effect.fnUntraced(function* (clusters: number, limitMillis: number |
 })
 
 const command = Command.make(
-  "barrier",
+  "bench barrier",
   {
     clusters: Flag.Int("clusters").pipe(
       Flag.withDefault(20),

@@ -1,5 +1,5 @@
 /**
- * `npm run -s bench:client -- --rounds 5`: measures the gain from sending the calls of one event-loop turn
+ * `npm run -s bench -- client --rounds 5`: measures the gain from sending the calls of one event-loop turn
  * as a single frame.
  *
  * A node in a separate process serves 1 KiB puts and gets. Rounds alternate between a client that sends
@@ -91,7 +91,7 @@ const run = Effect.fnUntraced(function* (rounds: number) {
 }, Effect.scoped)
 
 const command = Command.make(
-  "bench:client",
+  "bench client",
   {
     rounds: Flag.Int("rounds").pipe(
       Flag.withDefault(5),

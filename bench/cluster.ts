@@ -1,5 +1,5 @@
 /**
- * `npm run -s bench:cluster`: compares three real nodes and a client over real sockets with etcd.
+ * `npm run -s bench -- cluster`: compares three real nodes and a client over real sockets with etcd.
  *
  * `--scenario` selects another measurement. `vault` compares with Vault, and all others but `long` and
  * `member-down` with etcd. The benchmark exits with code 1 if a retrying client sees an error.
@@ -120,7 +120,7 @@ const flags = {
 const print = (line: string) => Effect.sync(() => console.log(line))
 
 const command = Command.make(
-  "cluster-bench",
+  "bench cluster",
   flags,
   Effect.fnUntraced(function* ({ json, only, scenario, "warm-seconds": warmSeconds, ...settings }) {
     const say: Tell = json ? () => Effect.void : print

@@ -1,5 +1,5 @@
 /**
- * `npm run -s bench:encrypt`: measures `sealog encryption enable` on three processes, while
+ * `npm run -s bench -- encrypt`: measures `sealog encryption enable` on three processes, while
  * a client writes.
  *
  * Each run founds a plaintext cluster, and fills it. The client puts 1 KiB. The benchmark fails if a write
@@ -227,7 +227,7 @@ const usualRuns: ReadonlyArray<Pick<Run, "keyCount" | "writer">> = [
 ]
 
 const command = Command.make(
-  "bench:encrypt",
+  "bench encrypt",
   {
     keys: Flag.Int("keys").pipe(
       Flag.atLeast(0),

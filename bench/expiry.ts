@@ -1,5 +1,5 @@
 /**
- * `npm run -s bench:expiry -- --keys 1000000`: measures calls while that many keys are due.
+ * `npm run -s bench -- expiry --keys 1000000`: measures calls while that many keys are due.
  *
  * The node is encrypted, and runs in this process. The deadline lies a day ahead, and the benchmark sets the
  * process's clock past it. The phases follow each other: 64 callers that put values of 1 KiB, light callers,
@@ -110,7 +110,7 @@ const run = Effect.fnUntraced(function* (keyCount: number) {
 }, Effect.scoped)
 
 const command = Command.make(
-  "bench:expiry",
+  "bench expiry",
   {
     keys: Flag.Int("keys").pipe(
       Flag.withDefault(1_000_000),

@@ -1,5 +1,5 @@
 /**
- * `npm run -s failover -- --kills 20 --freezes 5`: repeatedly kills or freezes the leader of three real
+ * `npm run -s bench -- failover --kills 20 --freezes 5`: repeatedly kills or freezes the leader of three real
  * processes, and measures how long a write waits.
  *
  * A frozen leader closes no connection, like a machine without power. Its write comes from an ordinary client
@@ -122,7 +122,7 @@ const run = Effect.fnUntraced(function* ({ freezes, kills }: Record<"freezes" | 
 }, Effect.scoped)
 
 const command = Command.make(
-  "failover",
+  "bench failover",
   {
     kills: Flag.Int("kills").pipe(Flag.withDefault(20), Flag.withDescription("How many kills")),
     freezes: Flag.Int("freezes").pipe(Flag.withDefault(5), Flag.withDescription("How many freezes"))

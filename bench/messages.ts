@@ -1,5 +1,5 @@
 /**
- * `npm run -s bench:messages [-- --json]`: measures persisted messages between three processes of an Effect
+ * `npm run -s bench -- messages [--json]`: measures persisted messages between three processes of an Effect
  * cluster. Rounds alternate between Sealog and Effect's SQL storage on PostgreSQL.
  *
  * Each message is stored and then handled by an entity somewhere in the cluster. Its reply is also stored
@@ -79,7 +79,7 @@ const compare = Effect.fnUntraced(function* (
 })
 
 const command = Command.make(
-  "messages-bench",
+  "bench messages",
   flags,
   Effect.fnUntraced(function* ({ json, "warm-seconds": warmSeconds, ...options }) {
     const print = (line: string) => Effect.sync(() => console.log(line))

@@ -1,7 +1,7 @@
 /**
- * `npm run -s bench:open`: compares `open` with `node:sqlite`, each in its own process, and prints a table.
+ * `npm run -s bench -- open`: compares `open` with `node:sqlite`, each in its own process, in a table.
  *
- * It measures the library in `dist`, because the sources start more slowly than the package that users get.
+ * It builds and measures `dist`, because the sources start more slowly than the package that users get.
  */
 import { randomBytes } from "node:crypto"
 import { mkdtempSync, writeFileSync } from "node:fs"
@@ -9,14 +9,18 @@ import { join, resolve } from "node:path"
 import * as Console from "effect/Console"
 import * as Command from "effect/cli/Command"
 import * as Flag from "effect/cli/Flag"
+import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
 import * as FileSystem from "effect/FileSystem"
+import * as LongRun from "../scripts/processes/LongRun.ts"
 import * as ProgramRun from "../scripts/processes/ProgramRun.ts"
 import * as ScriptCommand from "../scripts/ScriptCommand.ts"
 import { summaryOf } from "../test/support/Summary.ts"
 import * as AskedProcess from "./AskedProcess.ts"
 import * as Footprint from "./cluster/Footprint.ts"
 import * as Turns from "./cluster/Turns.ts"
+
+class BuildFailed extends Data.TaggedError("BuildFailed")<{ readonly message: string }> {}
 
 const flags = {
   rounds: Flag.Int("rounds").pipe(
@@ -84,10 +88,17 @@ const runOnce = Effect.fnUntraced(function* ({ line }: Side, ...task: ReadonlyAr
   return { time: performance.now() - start, cpu: (system + user) / 1_000 }
 })
 
+const build: Effect.Effect<void, BuildFailed> = Effect.gen(function* () {
+  const cwd = join(import.meta.dirname, "..")
+  const { code, output } = yield* LongRun.run(process.execPath, ["scripts/build.ts"], { cwd })
+  if (code !== 0) return yield* new BuildFailed({ message: `the build failed:\n${output}` })
+})
+
 const command = Command.make(
-  "bench:open",
+  "bench open",
   flags,
   Effect.fnUntraced(function* ({ beside, keys, rounds, seconds }) {
+    yield* build
     const root = yield* (yield* FileSystem.FileSystem).makeTempDirectoryScoped()
     const sideOf = (name: string, library: string): Side => {
       const folder = mkdtempSync(join(root, "side-"))

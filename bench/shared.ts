@@ -1,5 +1,5 @@
 /**
- * `npm run -s bench:shared [-- --json]`: compares puts into logs stored in PostgreSQL with plain inserts of
+ * `npm run -s bench -- shared [--json]`: compares puts into logs stored in PostgreSQL with plain inserts of
  * the same size into the same database, in alternating rounds.
  *
  * It measures one log in one process, and then one, two and three processes that each have a third of a
@@ -68,7 +68,7 @@ const writers = 3
 type Answer = Stretch & { readonly cpuMillis: number; readonly heapBytes: number }
 
 const command = Command.make(
-  "shared-bench",
+  "bench shared",
   flags,
   Effect.fnUntraced(function* (options) {
     const { callers, json, logs, rounds, saves, seconds, service } = options

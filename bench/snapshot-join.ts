@@ -1,6 +1,6 @@
 /**
- * `npm run -s snapshot-join -- --mebibytes 1100`: a node joins a leader whose log has been compacted. It
- * therefore receives a snapshot over the real transport, while the leader keeps serving writes.
+ * `npm run -s bench -- snapshot-join --mebibytes 1100`: a node joins a leader whose log has been compacted.
+ * It therefore receives a snapshot over the real transport, while the leader keeps serving writes.
  *
  * Both processes have a heap of at most 256 MiB. The last line is `MiB/s …, slowest write … ms, anonymous
  * memory of leader … and learner … MiB`. The exit code is 0 only if a snapshot was sent and installed and
@@ -110,7 +110,7 @@ const run = Effect.fnUntraced(function* (mebibytes: number) {
 }, Effect.scoped)
 
 const command = Command.make(
-  "snapshot-join",
+  "bench snapshot-join",
   {
     mebibytes: Flag.Int("mebibytes").pipe(
       Flag.withDefault(1_100),

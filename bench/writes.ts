@@ -1,5 +1,5 @@
 /**
- * `npm run bench:writes`: measures durable in-process puts, alternating between plain and sealed rounds.
+ * `npm run bench -- writes`: measures durable in-process puts, alternating between plain and sealed rounds.
  *
  * Compare only ratios within one run, where both modes share the same machine conditions. Every put is
  * answered after its entry is synced and applied, and no safety feature is turned off. With `--json`, the
@@ -16,7 +16,7 @@ import * as Report from "./Report.ts"
 import * as Round from "./Round.ts"
 import * as Seals from "./Seals.ts"
 
-const flags = await ScriptCommand.parse("bench:writes", {
+const flags = await ScriptCommand.parse("bench writes", {
   json: Flag.Boolean("json").pipe(Flag.withDefault(false)),
   rounds: Flag.Int("rounds").pipe(Flag.withDefault(5)),
   seconds: Flag.Finite("seconds").pipe(Flag.withDefault(2)),

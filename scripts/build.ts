@@ -52,8 +52,8 @@ const asInstalled = (text: string): string =>
     .replaceAll(/"\.\.\/\.\.\/src\/index\.[jt]s"/g, '"sealog"')
     .replaceAll(/"\.\.\/\.\.\/src\/(client|cluster|extend|shared)\.[jt]s"/g, '"sealog/$1"')
     .replaceAll(
-      /\bnode (?:scripts\/with-setup\.mjs node )?examples\/(\S+)\.ts/g,
-      "node node_modules/sealog/dist/examples/$1.js"
+      /\bnpm run example -- ([\w-]+)/g,
+      "node node_modules/sealog/dist/examples/$1/main.js"
     )
 
 /** These examples need a package that Sealog does not install. */

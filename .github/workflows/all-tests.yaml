@@ -42,9 +42,9 @@ jobs:
         run: |
           git clone https://github.com/etcd-io/raft /tmp/etcd-raft
           git -C /tmp/etcd-raft checkout cdfbeed3149e6dd1c7881853d8ed5993ffcd6be2
-      - run: npm run -s interop -- --dir /tmp/etcd-raft/quorum/testdata
-      - run: npm run -s interop -- --dir /tmp/etcd-raft/confchange/testdata
-      - run: npm run -s interop -- --dir /tmp/etcd-raft/testdata
+      - run: npm run -s verify -- interop --dir /tmp/etcd-raft/quorum/testdata
+      - run: npm run -s verify -- interop --dir /tmp/etcd-raft/confchange/testdata
+      - run: npm run -s verify -- interop --dir /tmp/etcd-raft/testdata
 
   audit:
     runs-on: ubuntu-24.04

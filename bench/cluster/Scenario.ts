@@ -1,4 +1,4 @@
-/** The options, results and output lines that the scenarios of `npm run -s bench:cluster` share. */
+/** The options, results and output lines that the scenarios of `npm run -s bench -- cluster` share. */
 import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
 import type { Stretch } from "./Callers.ts"

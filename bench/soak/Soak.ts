@@ -1,5 +1,5 @@
 /**
- * `npm run -s bench:client -- --soak-minutes 60`: runs three encrypted nodes under a paced mix of all calls,
+ * `npm run -s bench -- client --soak-minutes 60`: runs three encrypted nodes under a paced mix of all calls,
  * to find what keeps growing. Sixty samples go to stderr, and the last of each quarter goes to stdout.
  */
 import { readdirSync, readFileSync, rmSync } from "node:fs"

@@ -1,6 +1,6 @@
 /**
  * Client programs for a cluster that runs elsewhere:
- * `node scripts/with-setup.mjs node examples/client/main.ts`.
+ * `npm run example -- client`.
  *
  * Like the command line, they connect to the cluster in `SEALOG_ACCESS` or `SEALOG_ENDPOINT`. If neither is
  * set, the example starts a node in another process.

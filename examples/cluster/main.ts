@@ -1,6 +1,6 @@
 /**
  * Runs the ledger on three members, each in its own process, and kills the leader halfway through:
- * `node scripts/with-setup.mjs node examples/cluster/main.ts [PORT PORT PORT]`.
+ * `npm run example -- cluster [PORT PORT PORT]`.
  *
  * The killed member restarts from its directory and finishes its work. All three report the same total.
  */

@@ -1,6 +1,6 @@
 /**
  * Switches the log of a running node from plaintext to ciphertext:
- * `node scripts/with-setup.mjs node examples/cutover/main.ts`.
+ * `npm run example -- cutover`.
  *
  * To encrypt the older data too, use `NodeProcedures.encryptEverything`.
  */

@@ -1,6 +1,6 @@
 /**
  * The ledger on LMDB:
- * `node scripts/with-setup.mjs node examples/embedded/main.ts --data-dir DIRECTORY`.
+ * `npm run example -- embedded --data-dir DIRECTORY`.
  *
  * This file has all the wiring of an embedded node: a state machine, a source for the key-encryption key
  * (KEK), and a directory. The program shuts down cleanly with exit code 0. Run it again, and the balances

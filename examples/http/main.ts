@@ -1,6 +1,6 @@
 /**
  * Serves the counter to visitors while its log switches from plaintext to ciphertext:
- * `node scripts/with-setup.mjs node examples/http/main.ts`.
+ * `npm run example -- http`.
  */
 import { mkdtempSync, rmSync } from "node:fs"
 import { createServer } from "node:http"

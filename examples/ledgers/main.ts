@@ -1,6 +1,6 @@
 /**
  * Spreads a thousand ledgers over three processes, encrypts them all, and kills one process:
- * `npm run example:ledgers DATABASE [COUNT [PORT PORT PORT]]`. DATABASE is a URL such as
+ * `npm run example -- ledgers DATABASE [COUNT [PORT PORT PORT]]`. DATABASE is a URL such as
  * `postgres://user@host/name`.
  *
  * Each ledger is a key-value store with its own log in that PostgreSQL database. The ledgers begin in
@@ -16,7 +16,9 @@ import { createInterface } from "node:readline"
 
 const [database = "", countArgument = "1000", ...ports] = process.argv.slice(2)
 if (!database.startsWith("postgres")) {
-  console.error("usage: npm run example:ledgers postgres://user@host/name [COUNT [PORT PORT PORT]]")
+  console.error(
+    "usage: npm run example -- ledgers postgres://user@host/name [COUNT [PORT PORT PORT]]"
+  )
   process.exit(2)
 }
 const count = Number(countArgument)

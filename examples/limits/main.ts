@@ -1,6 +1,6 @@
 /**
  * Three processes share a limit of 30 calls an hour, and the leader is killed after the tenth call:
- * `node scripts/with-setup.mjs node examples/limits/main.ts [PORT PORT PORT]`.
+ * `npm run example -- limits [PORT PORT PORT]`.
  *
  * No token is given twice, and the restarted process gets no new allowance. A call that is under way during
  * the kill may take a token without passing. So fewer than 30 calls may pass, but never more.

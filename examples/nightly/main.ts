@@ -1,6 +1,6 @@
 /**
  * Three members run the same job again and again, for three nights:
- * `node scripts/with-setup.mjs node examples/nightly/main.ts`.
+ * `npm run example -- nightly`.
  *
  * The members share one process here, to keep the example short. `Job.ts` is the same for any `KvStore`.
  */

@@ -1,6 +1,6 @@
 /**
  * A node with two custom parts:
- * `node scripts/with-setup.mjs node examples/own-parts/main.ts`.
+ * `npm run example -- own-parts`.
  *
  * Its data keys come from the program's own key service, and its barrier records each step of a cutover.
  * The other two parts are the defaults.

@@ -1,6 +1,6 @@
 /**
  * Runs a workflow on three processes. In each of its five steps, the process that runs it is killed:
- * `npm run example:workflow [PORT …]`, with six ports.
+ * `npm run example -- workflow [PORT …]`, with six ports.
  *
  * A step whose result was stored never runs again, and all processes receive the same final result. A step
  * that ran but whose result was not yet stored does run again, because the storage has no record of it.

@@ -22,7 +22,9 @@ export async function run<Round>(
     const violation = simulate(seed, round)
     if (violation === undefined) continue
     violationCount += 1
-    console.log(`${violation}\n${JSON.stringify(round)}\nnpm run -s ${script} -- --seed ${seed}`)
+    console.log(
+      `${violation}\n${JSON.stringify(round)}\nnpm run -s verify -- ${script} --seed ${seed}`
+    )
   }
   console.log(`seeds ${seeds}, violations ${violationCount}`)
   process.exitCode = seeds > 0 && violationCount === 0 ? 0 : 1

@@ -1,7 +1,7 @@
 /**
- * `npm run -s campaign -- --minutes N`: runs the simulator, lives of a node, narrow links, slow disks, the
- * nemesis, power losses, the fuzzer and planted bugs in turn until the time is up. A random search gets a new
- * seed in each turn.
+ * `npm run -s verify -- campaign --minutes N`: runs the simulator, lives of a node, narrow links, slow disks,
+ * the nemesis, power losses, the fuzzer and planted bugs in turn until the time is up. A random search gets a
+ * new seed in each turn.
  *
  * A turn that has started runs to its end, which can take some minutes. A failed turn prints all its output,
  * with the seed and the command that repeats it. The last line is `turns N, failed N`. The exit code is 0
@@ -72,7 +72,7 @@ const command = Command.make(
       console.log(
         code === 0
           ? `${turn.join(" ")}: ${lastLine}`
-          : `FAILED with exit code ${code ?? "none"}: npm run -s ${script} -- ${turn.slice(1).join(" ")}\n${output}`
+          : `FAILED with exit code ${code ?? "none"}: npm run -s verify -- ${turn.join(" ")}\n${output}`
       )
     }
     console.log(`turns ${count}, failed ${failedCount}`)

@@ -1,5 +1,5 @@
 /**
- * `npm run -s damage-rounds -- --rounds 6 --seed 1`: damages the state files of real nodes under load
+ * `npm run -s verify -- damage-rounds --rounds 6 --seed 1`: damages the state files of real nodes under load
  * (`test/damage-rounds/DamageRounds.ts`).
  *
  * The last line is `rounds …, writes …, reads …, harmless …, repaired …, left to the operator …, wrong …`.
@@ -54,7 +54,7 @@ const runSingle = Effect.fnUntraced(function* (
   for (const seed of seeds) yield* SingleRounds.prepare(folder, SingleRounds.variantOf(seed))
   const runRound = (seed: number) =>
     Effect.tap(SingleRounds.run(folder, seed), ({ outcome, text }) => {
-      const again = `\nagain: npm run -s damage-rounds -- --single --rounds 1 --seed ${seed}${keptFolder && ` --keep ${keptFolder}`}`
+      const again = `\nagain: npm run -s verify -- damage-rounds --single --rounds 1 --seed ${seed}${keptFolder && ` --keep ${keptFolder}`}`
       return ScriptCommand.say(
         `seed ${seed}: ${outcome}: ${text}${outcome === "wrong" ? again : ""}`
       )
@@ -92,7 +92,7 @@ const command = Command.make(
         const seed = nextSeed++
         remaining -= roundCount
         const again = (rounds: number) =>
-          `again: npm run -s damage-rounds -- --rounds ${2 * rounds - 1} --seed ${seed}${isPlanted ? " --planted" : ""}`
+          `again: npm run -s verify -- damage-rounds --rounds ${2 * rounds - 1} --seed ${seed}${isPlanted ? " --planted" : ""}`
         const onRound = ({ log, outcome, text }: DamageRounds.Round, number: number) => {
           const details =
             outcome === "harmless" || outcome === "repaired" ? "" : `\n${log}${again(number)}`

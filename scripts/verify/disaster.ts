@@ -1,6 +1,6 @@
 /**
- * `npm run -s disaster [-- --mebibytes 1024]`: a cluster loses all its disks, its majority, one machine, and
- * its KEK. The script recovers from each loss by following docs/operate/restore.md.
+ * `npm run -s verify -- disaster [--mebibytes 1024]`: a cluster loses all its disks, its majority, one
+ * machine, and its KEK. The script recovers from each loss by following docs/operate/restore.md.
  *
  * The last line has the measurements. The exit code is 0 only if every value was read back.
  * Proof: `test/disaster/Disaster.test.ts`.

@@ -1,6 +1,6 @@
 /**
  * Visits every state of the cutover on three real nodes, within stated bounds:
- * `npm run -s explore [-- --planted | --bug NAME] [--terms N --crashes N --writes N …]`.
+ * `npm run -s verify -- explore [--planted | --bug NAME] [--terms N --crashes N --writes N …]`.
  *
  * The run succeeds only if every search ends without a violation, reaches its witnesses and hits no limit.
  * With `--planted`, every planted bug must also be found. `test/exploration/README.md` lists the flags.

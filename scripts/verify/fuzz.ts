@@ -1,6 +1,6 @@
 /**
- * `npm run -s fuzz -- --inputs N --seed S [--decoder NAME]`: feeds N inputs in total to all decoders, or to
- * the named decoder. The inputs are derived from valid inputs.
+ * `npm run -s verify -- fuzz --inputs N --seed S [--decoder NAME]`: feeds N inputs in total to all decoders,
+ * or to the named decoder. The inputs are derived from valid inputs.
  *
  * Prints a line for each decoder, and findings with the command that reproduces them. The last line is
  * `inputs N, decoders N, crashes N, hangs N, untyped N`. The exit code is 0 only if there were inputs and the
@@ -53,7 +53,9 @@ async function fuzz(): Promise<void> {
     for (const { kind } of findings) totals[kind] += 1
     for (const { hex, kind, number, says } of findings.slice(0, findingsShown)) {
       console.log(`  ${kind} at input ${number}: ${says}\n    ${hex}`)
-      console.log(`    npm run -s fuzz -- --decoder ${name} --seed ${seed} --inputs ${number + 1}`)
+      console.log(
+        `    npm run -s verify -- fuzz --decoder ${name} --seed ${seed} --inputs ${number + 1}`
+      )
     }
   }
 }

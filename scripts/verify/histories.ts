@@ -1,5 +1,5 @@
 /**
- * `npm run -s histories -- --dir D [--explain]`: checks a folder of histories whose verdicts are known.
+ * `npm run -s verify -- histories --dir D [--explain]`: checks a folder of histories with known verdicts.
  *
  * Prints each history that did not get its expected verdict, and the slowest file. `--explain` also prints
  * the reason for each violation. The last line is `N right, N wrong, N undecided`. The exit code is 0 only if

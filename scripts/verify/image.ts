@@ -1,17 +1,19 @@
 /**
- * `npm run -s image`: builds `deploy/Containerfile`, and runs the cluster of `deploy/kubernetes.yaml` in that
- * image, as `test/deploy/Kubernetes.test.ts` does with this checkout.
+ * `npm run -s verify -- image`: builds `deploy/Containerfile`, and runs the cluster of
+ * `deploy/kubernetes.yaml` in that image, as `test/deploy/Kubernetes.test.ts` does with this checkout.
  *
  * It contacts no image registry: it builds the base image from Debian and the running Node. It needs root,
- * `buildah`, `debootstrap` and the tools that `npm run -s machines` needs. The exit code is 0 only if the
- * cluster test passes.
+ * `buildah`, `debootstrap` and the tools that `npm run -s verify -- machines` needs. The exit code is 0 only
+ * if the cluster test passes.
  */
 import { spawnSync } from "node:child_process"
 import { appendFileSync, cpSync, mkdtempSync, readFileSync, rmSync, symlinkSync } from "node:fs"
 import { tmpdir } from "node:os"
 import { join } from "node:path"
 import * as Hosts from "../../test/machines/Hosts.ts"
+import * as ScriptCommand from "../ScriptCommand.ts"
 
+await ScriptCommand.parse("image", {})
 const root = join(import.meta.dirname, "../..")
 const folder = mkdtempSync(join(tmpdir(), "sealog-image-"))
 

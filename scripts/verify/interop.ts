@@ -1,5 +1,5 @@
 /**
- * `npm run interop -- --dir D`: runs a folder of etcd's test scripts on this project's Raft core.
+ * `npm run verify -- interop --dir D`: runs a folder of etcd's test scripts on this project's Raft core.
  *
  * Prints each failed or skipped stanza with its file, line and reason. The last line is
  * `files N passed, stanzas N passed, N failed, N skipped`. The exit code is 0 only if there were stanzas and

@@ -1,5 +1,5 @@
 /**
- * `npm run -s kill-rounds -- --rounds 50 --seed 1`: repeatedly kills a node under write load, in every
+ * `npm run -s verify -- kill-rounds --rounds 50 --seed 1`: repeatedly kills a node under write load, in every
  * encryption phase and between phases, and reads everything back (`test/kill-rounds/KillRounds.ts`).
  *
  * Progress goes to stderr and the report to stdout. The last line is `rounds …, acknowledged …, lost …,
@@ -33,7 +33,7 @@ const command = Command.make(
       yield* Effect.sync(() => console.log(Report.text(report)))
       if (problems.length > 0) {
         return yield* new KillRounds.RoundsEnded({
-          message: `the run failed; to repeat it: npm run -s kill-rounds -- --rounds ${rounds} --seed ${seed}`
+          message: `the run failed; to repeat it: npm run -s verify -- kill-rounds --rounds ${rounds} --seed ${seed}`
         })
       }
     })

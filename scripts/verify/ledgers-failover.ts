@@ -1,5 +1,5 @@
 /**
- * `npm run -s example:ledgers-failover`: runs the ledgers example while its temporary PostgreSQL fails over.
+ * `npm run -s verify -- ledgers-failover`: runs the ledgers example while its own PostgreSQL fails over.
  *
  * The exit code is 0 only if no booked entry is lost. Proof: `test/examples/Ledgers.test.ts`.
  */
@@ -11,7 +11,7 @@ import * as LedgersFailover from "../../test/examples/LedgersFailover.ts"
 import * as ScriptCommand from "../ScriptCommand.ts"
 
 const command = Command.make(
-  "example:ledgers-failover",
+  "ledgers-failover",
   {
     count: Flag.Int("count").pipe(
       Flag.withDefault(1_000),

@@ -1,6 +1,6 @@
 /**
- * `npm run -s life -- --seeds N --seed S [--database]`: takes a node through its life with awkward data, once
- * for each seed from S on. With `--database`, the node keeps its log in a PostgreSQL of its own.
+ * `npm run -s verify -- life --seeds N --seed S [--database]`: takes a node through its life with awkward
+ * data, once for each seed from S on. With `--database`, the node keeps its log in a PostgreSQL of its own.
  *
  * A failure prints the command that repeats it. The last line is `lives N, failed N`. The exit code is 0 only
  * if a life ran and none failed. Proof: `test/life/Life.test.ts`.

@@ -1,5 +1,5 @@
 /**
- * `npm run -s machines`: founds three nodes on separate hosts, 20 ms apart, by following
+ * `npm run -s verify -- machines`: founds three nodes on separate hosts, 20 ms apart, by following
  * docs/operate/deploy.md. The cluster goes through the demo, a partitioned host, hosts that change address,
  * and a removed member that keeps running. Then clients write from their own hosts, and one client loses its
  * access. Every packet between the hosts is recorded and searched for plaintext.

@@ -1,7 +1,7 @@
 /**
- * `npm run -s nemesis -- [--cutover] --episodes N [--seed S]`: injects faults into clusters of real processes
- * while clients use them, then checks the clients' histories (`test/nemesis/Episode.ts`). The episodes have
- * seeds S … S+N−1.
+ * `npm run -s verify -- nemesis [--cutover] --episodes N [--seed S]`: injects faults into clusters of real
+ * processes while clients use them, then checks the clients' histories (`test/nemesis/Episode.ts`). The
+ * episodes have seeds S … S+N−1.
  *
  * With `--cutover`, each episode has a cutover in the middle, and the fault strikes at one of its steps
  * (`test/nemesis/CutoverEpisode.ts`).

@@ -1,6 +1,6 @@
 /**
- * `npm run -s power-loss -- --images 500 --seed 1`: simulates many power losses, and checks that a node can
- * recover from each resulting disk image (`test/power-loss/Campaign.ts`).
+ * `npm run -s verify -- power-loss --images 500 --seed 1`: simulates many power losses, and checks that a
+ * node can recover from each resulting disk image (`test/power-loss/Campaign.ts`).
  *
  * Findings go to stderr, each with the command that recreates its image. The report goes to stdout, and its
  * last line is `images …, acknowledged lost …, state mismatches …, aborted …`. The exit code is 0 only if

@@ -1,5 +1,6 @@
 /**
- * `npm run -s sealing-bugs [-- --bug NAME]`: shows that the tests of encryption in a database can fail.
+ * `npm run -s verify -- sealing-bugs [--bug NAME]`: shows that the tests of encryption in a database
+ * can fail.
  *
  * Plants each bug of `test/layers/node/SealingBugs.ts` in a copy of the checkout. The bug's scenario must
  * then fail on an assertion. The last line is `bugs N, missed N`.

@@ -1,5 +1,5 @@
 /**
- * `npm run -s simulate`: runs simulated clusters, in one of four modes.
+ * `npm run -s verify -- simulate`: runs simulated clusters, in one of four modes.
  *
  * - `--seeds N --seed S [--nodes 3|5] [--bug NAME] [--workers W] [--resume FILE]` runs the seeds S … S+N−1,
  *   each of them twice.

@@ -1,6 +1,6 @@
 /**
- * `npm run -s slow-disks -- --seeds N --seed S`: slows or hangs the disks of a simulated cluster, once for
- * each seed from S on. The seed draws the disks, the fault, and what the cluster must do meanwhile.
+ * `npm run -s verify -- slow-disks --seeds N --seed S`: slows or hangs the disks of a simulated cluster, once
+ * for each seed from S on. The seed draws the disks, the fault, and what the cluster must do meanwhile.
  *
  * A failure prints the command that repeats it. The last line is `seeds N, violations N`. The exit code is 0
  * only if a seed ran and none failed. Proof: `test/simulation/disks/SlowDisks.test.ts`.

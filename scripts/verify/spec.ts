@@ -1,5 +1,6 @@
 /**
- * Runs the executable model of the cutover: `npm run -s spec [-- --traces N --steps N --seed S] [--keep]`.
+ * Runs the executable model of the cutover:
+ * `npm run -s verify -- spec [--traces N --steps N --seed S] [--keep]`.
  *
  * The run succeeds only if all of the following hold and no trace ended early:
  * - The safe variants keep their invariants in every trace, and together they reach every witness.

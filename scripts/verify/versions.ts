@@ -1,6 +1,6 @@
 /**
- * `npm run -s versions [-- lowest|newest]`: type-checks and tests the library with the lowest and the newest
- * versions of Node and of the peer dependencies that `package.json` supports.
+ * `npm run -s verify -- versions [lowest|newest]`: type-checks and tests the library with the lowest and the
+ * newest versions of Node and of the peer dependencies that `package.json` supports.
  *
  * Each set of versions is installed from the npm registry into a copy of the checkout. The last lines say
  * `lowest: … passed` or `failed`. The exit code is 0 only if nothing failed.
@@ -9,6 +9,8 @@ import { spawnSync } from "node:child_process"
 import { cpSync, mkdtempSync, readFileSync, rmSync } from "node:fs"
 import { tmpdir } from "node:os"
 import { delimiter, join, relative } from "node:path"
+import * as Argument from "effect/cli/Argument"
+import * as ScriptCommand from "../ScriptCommand.ts"
 
 const root = join(import.meta.dirname, "../..")
 const { engines, peerDependencies } = JSON.parse(readFileSync(join(root, "package.json"), "utf8"))
@@ -61,12 +63,13 @@ function passes(packages: ReadonlyArray<string>): boolean {
   }
 }
 
-const setNames = process.argv.length > 2 ? process.argv.slice(2) : Object.keys(sets)
-const unknownNames = setNames.filter((name) => sets[name] === undefined)
-if (unknownNames.length > 0) {
-  console.error(`versions: ${unknownNames.join()} is neither lowest nor newest`)
-  process.exit(1)
-}
+const { chosen } = await ScriptCommand.parse("versions", {
+  chosen: Argument.Literals("set", Object.keys(sets)).pipe(
+    Argument.withDescription("`lowest` or `newest`; both by default"),
+    Argument.variadic()
+  )
+})
+const setNames = chosen.length > 0 ? chosen : Object.keys(sets)
 const verdicts = setNames.map((name) => {
   const packages = sets[name]!
   return { line: `${name}: ${packages.join(" ")}`, isGood: passes(packages) }

@@ -1,6 +1,6 @@
 /**
- * `npm run -s workflow-rounds -- --rounds 100 --seed 1`: runs workflows on runners that are killed, frozen
- * and replaced (`test/workflow-rounds/WorkflowRounds.ts`).
+ * `npm run -s verify -- workflow-rounds --rounds 100 --seed 1`: runs workflows on runners that are killed,
+ * frozen and replaced (`test/workflow-rounds/WorkflowRounds.ts`).
  *
  * Progress goes to stderr, the counts to stdout. The exit code is 0 only if all rounds end and no step is
  * repeated, lost or wrong. A run that fails keeps its journal.
@@ -54,7 +54,7 @@ const command = Command.make(
     if (violations.length === 0) return
     const path = join(mkdtempSync(join(tmpdir(), "sealog-journal-")), "events.jsonl")
     writeFileSync(path, events.map((event) => `${JSON.stringify(event)}\n`).join(""))
-    const again = `npm run -s workflow-rounds -- ${process.argv.slice(2).join(" ")}`
+    const again = `npm run -s verify -- workflow-rounds ${process.argv.slice(2).join(" ")}`
     return yield* new RunFailure({ message: `the run failed, see ${path}; to repeat it: ${again}` })
   })
 )

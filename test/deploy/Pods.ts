@@ -1,7 +1,7 @@
 /**
  * Runs the pods of a manifest in `deploy` without Kubernetes. Each pod has its own host, with the
  * settings, names, volumes, modes and user that the manifest specifies, and can write nowhere else. The
- * program comes from this checkout, or from the image that `npm run -s image` has built.
+ * program comes from this checkout, or from the image that `npm run -s verify -- image` has built.
  *
  * Has the same requirements as `Hosts.ts`. Every mount is private to the process and disappears with it.
  */

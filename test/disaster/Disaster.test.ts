@@ -1,4 +1,4 @@
-/** Runs the scenarios of `npm run disaster` with its defaults, and checks that all data is recovered. */
+/** Runs `npm run verify -- disaster` with its defaults, and checks that all data is recovered. */
 import { assert, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Disaster from "./Disaster.ts"

@@ -1,4 +1,4 @@
-/** SPEC §26: the judge of `npm run damage-rounds` notices damage that a node serves. */
+/** SPEC §26: the judge of `npm run verify -- damage-rounds` notices damage that a node serves. */
 import { expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as DamageRounds from "../damage-rounds/DamageRounds.ts"

@@ -1,4 +1,4 @@
-/** Runs `npm run example:ledgers` as its header comment describes, with a few ledgers. */
+/** Runs `npm run example -- ledgers` as its header comment describes, with a few ledgers. */
 import { expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import { keptPorts } from "../../scripts/processes/KeptPort.ts"

@@ -1,4 +1,4 @@
-/** `npm run example:workflow` reports every repeated step. */
+/** `npm run example -- workflow` reports every repeated step. */
 import { expect, it } from "vitest"
 import * as StepCounts from "../../examples/workflow/StepCounts.ts"
 

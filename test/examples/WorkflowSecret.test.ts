@@ -1,5 +1,5 @@
 /**
- * The control for the search in `npm run example:workflow`: without encryption, Sealog's files show the
+ * The control for the search in `npm run example -- workflow`: without encryption, Sealog's files show the
  * token.
  */
 import { spawn } from "node:child_process"

@@ -1,4 +1,4 @@
-/** Turns the flags of `npm run explore` into a plan. Proof: `Exploration.test.ts`. */
+/** Turns the flags of `npm run verify -- explore` into a plan. Proof: `Exploration.test.ts`. */
 import type * as Command from "effect/cli/Command"
 import * as Flag from "effect/cli/Flag"
 import * as Bounds from "./Bounds.ts"

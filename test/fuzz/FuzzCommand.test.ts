@@ -1,4 +1,6 @@
-/** Tests `npm run fuzz`: its last line, its exit code, and the command that reproduces a finding. */
+/**
+ * Tests `npm run verify -- fuzz`: its last line, its exit code, and the command that reproduces a finding.
+ */
 import { spawnSync } from "node:child_process"
 import { expect, it } from "vitest"
 import * as BuiltPrograms from "../support/BuiltPrograms.ts"
@@ -27,9 +29,9 @@ it("the fuzz command exits with 1 if it finds a bug, and prints a command that r
   expect(lines.at(-1)).toMatch(new RegExp(lastLine))
   expect(status).toBe(1)
   // The first finding consists of its description, its bytes and its command.
-  const isCommand = (line: string) => line.includes("npm run -s fuzz -- ")
+  const isCommand = (line: string) => line.includes("npm run -s verify -- fuzz ")
   const until = lines.findIndex(isCommand) + 1
-  const reproduceArguments = lines[until - 1]!.split(" -- ")[1]!.split(" ")
+  const reproduceArguments = lines[until - 1]!.split(" -- fuzz ")[1]!.split(" ")
   expect(run(...reproduceArguments).lines.slice(1, until)).toEqual(lines.slice(1, until))
 })
 

@@ -14,7 +14,7 @@ describe("rounds of killing a node with SIGKILL under writes", () => {
     () =>
       Effect.gen(function* () {
         const report = yield* KillRounds.run({ rounds, seed, say: () => Effect.void })
-        const replay = `npm run -s kill-rounds -- --rounds ${rounds} --seed ${seed}`
+        const replay = `npm run -s verify -- kill-rounds --rounds ${rounds} --seed ${seed}`
         assert.deepStrictEqual(Report.shortcomings(report), [], replay)
         assert.strictEqual(report.rounds, rounds)
       })

@@ -194,7 +194,7 @@ function planOf({ numbers }: World): ReadonlyArray<readonly [string, Step]> {
 /** Returns the largest share of its allowed size that the store took. A failure names the seed. */
 export const run = (options: Options): Effect.Effect<number, Error> => {
   const steps: Array<string> = []
-  const command = `npm run -s life -- --seed ${options.seed}${options.databaseUrl ? " --database" : ""}`
+  const command = `npm run -s verify -- life --seed ${options.seed}${options.databaseUrl ? " --database" : ""}`
   return live(options, steps).pipe(
     Effect.timeout(hangMillis),
     Effect.scoped,

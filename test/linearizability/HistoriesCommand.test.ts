@@ -1,4 +1,4 @@
-/** Tests the last line and the exit code of `npm run histories`. */
+/** Tests the last line and the exit code of `npm run verify -- histories`. */
 import { spawnSync } from "node:child_process"
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs"
 import { tmpdir } from "node:os"
@@ -19,7 +19,7 @@ const run = (files: Record<string, string>, ...more: ReadonlyArray<string>) => {
   return { status, lines: stdout.trimEnd().split("\n") }
 }
 
-it("`npm run histories` succeeds if every history gets its expected linearizability verdict, and explains violations with --explain", () => {
+it("`npm run verify -- histories` succeeds if every history gets its expected linearizability verdict, and explains violations with --explain", () => {
   const { lines, status } = run({ "a-ok.log": read("nil"), "b-bad.log": read("1") }, "--explain")
   expect(lines).toContain("b-bad.log: no order explains the answer of")
   expect(lines.at(-1)).toBe("2 right, 0 wrong, 0 undecided")
@@ -44,7 +44,7 @@ it.each([
   ],
   ["no history", {}, "0 right, 0 wrong, 0 undecided"]
 ])(
-  "`npm run histories` exits with 1 if the folder that it checks has %s",
+  "`npm run verify -- histories` exits with 1 if the folder that it checks has %s",
   (_name, files, lastLine) => {
     const { lines, status } = run(files as unknown as Record<string, string>)
     expect(lines.at(-1)).toBe(lastLine)

@@ -1,4 +1,6 @@
-/** Runs `npm run -s machines`, and checks that no plaintext travels between the hosts of a cluster. */
+/**
+ * Runs `npm run -s verify -- machines`, and checks that no plaintext travels between the hosts of a cluster.
+ */
 import { execFile } from "node:child_process"
 import { join } from "node:path"
 import { assert, it } from "@effect/vitest"

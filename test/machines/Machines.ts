@@ -1,4 +1,7 @@
-/** The script of `npm run -s machines`: the demo on several hosts, plus the scenes that need such hosts. */
+/**
+ * The script of `npm run -s verify -- machines`: the demo on several hosts, plus the scenes that need such
+ * hosts.
+ */
 import { statSync } from "node:fs"
 import { join } from "node:path"
 import * as Effect from "effect/Effect"

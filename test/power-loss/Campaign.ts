@@ -143,7 +143,7 @@ const checkImages = (
       const findings = yield* checkImage({ recording, checker, seed, image }, report)
       if (findings.length > 0) {
         failedCount += 1
-        const command = `npm run -s power-loss -- --recording ${recording.folder}`
+        const command = `npm run -s verify -- power-loss --recording ${recording.folder}`
         say(`${findings.join("; ")}\n  again: ${command} --seed ${seed} --image ${image}`)
       }
       if (isEnough?.(report) === true) break

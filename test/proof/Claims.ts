@@ -44,6 +44,7 @@ const tests = (...paths: ReadonlyArray<string>) => ({
 
 const episodes = (...flags: ReadonlyArray<string>) => ({
   lineOf: (seed: number, folder: string): Line => [
+    "verify",
     "nemesis",
     ...[...flags, "--episodes", "3", "--seed", `${seed}`, "--histories", folder]
   ],
@@ -64,7 +65,7 @@ export const all: ReadonlyArray<Claim> = [
     coverage: /^[1-9]\d* of \d+ pairs of step and fault$/m,
     control: {
       bug: "lost writes, in the recorded history of a run without a cutover",
-      line: ["nemesis", "--episodes", "1", "--nodes", "3", "--planted", "lost-write"],
+      line: ["verify", "nemesis", "--episodes", "1", "--nodes", "3", "--planted", "lost-write"],
       finding: notLinearizable
     }
   },
@@ -73,13 +74,13 @@ export const all: ReadonlyArray<Claim> = [
     claim: "The cutover is safe in every order of events, within bounds",
     method:
       "Five searches visit every state of three real cores, with at least two terms, one crash and one cutover. Elections and replication are simplified.",
-    lineOf: () => ["explore"],
+    lineOf: () => ["verify", "explore"],
     isSeeded: false,
     work: ["states", "transitions"],
     faults: ["violations"],
     control: {
       bug: "broken rules of the cutover",
-      line: ["explore", "--planted"],
+      line: ["verify", "explore", "--planted"],
       finding: /^planted bugs ([1-9]\d*), found \1$/m
     }
   },
@@ -93,7 +94,7 @@ export const all: ReadonlyArray<Claim> = [
     coverage: /^faults: [^;]*[1-9][^;]*/m,
     control: {
       bug: "stale reads, in the recorded history",
-      line: ["nemesis", "--episodes", "1", "--nodes", "3", "--planted", "stale-read"],
+      line: ["verify", "nemesis", "--episodes", "1", "--nodes", "3", "--planted", "stale-read"],
       finding: notLinearizable
     }
   },
@@ -102,14 +103,14 @@ export const all: ReadonlyArray<Claim> = [
     claim: "Whole nodes keep their invariants under faults",
     method:
       "Simulated clusters suffer crashes, torn writes, lost messages and wrong keys. Each seed runs twice, with the same trace.",
-    lineOf: (seed) => ["simulate", "--seeds", "40", "--seed", `${seed}`],
+    lineOf: (seed) => ["verify", "simulate", "--seeds", "40", "--seed", `${seed}`],
     isSeeded: true,
     work: ["seeds"],
     faults: ["violations", "replay mismatches"],
     coverage: /faults [1-9]\d* kinds, unreached \d+$/m,
     control: {
       bug: "a log that accepts plaintext after the cutover",
-      line: ["simulate", "--planted", "--bug", "guardOff"],
+      line: ["verify", "simulate", "--planted", "--bug", "guardOff"],
       finding: /^planted 1, caught 1$/m
     }
   },
@@ -118,13 +119,13 @@ export const all: ReadonlyArray<Claim> = [
     claim: "A power loss takes no acknowledged write",
     method:
       "A real node's system calls are recorded. The node must recover from disk images in which unsynced writes are torn or missing.",
-    lineOf: (seed) => ["power-loss", "--images", "50", "--seed", `${seed}`],
+    lineOf: (seed) => ["verify", "power-loss", "--images", "50", "--seed", `${seed}`],
     isSeeded: true,
     work: ["images"],
     faults: ["acknowledged lost", "state mismatches", "aborted"],
     control: {
       bug: "a log that is never synced",
-      line: ["power-loss", "--images", "15", "--bug", "logNotSynced"],
+      line: ["verify", "power-loss", "--images", "15", "--bug", "logNotSynced"],
       finding: /^images \d+, acknowledged lost [1-9]/m
     },
     needs: {
@@ -137,14 +138,14 @@ export const all: ReadonlyArray<Claim> = [
     claim: "From level 12 on, one damaged state file causes no wrong answer",
     method:
       "A bit is flipped, a block is overwritten or the file is cut, in one of three real nodes under load. Clients check every answer, until all members are healthy again.",
-    lineOf: (seed) => ["damage-rounds", "--rounds", "6", "--seed", `${seed}`],
+    lineOf: (seed) => ["verify", "damage-rounds", "--rounds", "6", "--seed", `${seed}`],
     isSeeded: true,
     work: ["rounds", "writes", "reads", "repaired"],
     faults: ["wrong"],
     coverage: /harmless \d+, repaired \d+, left to the operator \d+/,
     control: {
       bug: "changed values in a file without checksums",
-      line: ["damage-rounds", "--rounds", "1", "--planted"],
+      line: ["verify", "damage-rounds", "--rounds", "1", "--planted"],
       finding: /: wrong: .* returned \S+ valuE/
     }
   },
@@ -164,6 +165,7 @@ export const all: ReadonlyArray<Claim> = [
     control: {
       bug: "a purge that leaves small results behind, in the simulator",
       line: [
+        "verify",
         "simulate",
         "--operators",
         "--purge",

@@ -6,9 +6,11 @@ import * as Effect from "effect/Effect"
 import * as TestClock from "effect/testing/TestClock"
 import * as ProgramRun from "../../scripts/processes/ProgramRun.ts"
 import * as TemporaryDirectory from "../../scripts/processes/TemporaryDirectory.ts"
+import { scriptsExist } from "../support/DocRules.ts"
 import * as Claims from "./Claims.ts"
 import * as Proof from "./Proof.ts"
 import * as Runs from "./Runs.ts"
+import { commandOf } from "./Table.ts"
 
 const root = join(import.meta.dirname, "../..")
 const anywhere = Claims.all.map(({ needs: _, ...claim }) => claim)
@@ -58,8 +60,9 @@ describe("`npm run proof`, which checks the guarantees that Sealog claims,", () 
     const page = readFileSync(join(root, "docs/internals/proof.md"), "utf8")
     for (const { control, lineOf, name } of Claims.all) {
       const [script, ...flags] = lineOf(1, "folder")
-      expect(scripts).toHaveProperty([script])
-      if (control !== undefined) expect(scripts).toHaveProperty([control.line[0]])
+      for (const line of [lineOf(1, "folder"), ...(control ? [control.line] : [])]) {
+        expect(scriptsExist(scripts).report(name, commandOf(line))).toEqual([])
+      }
       if (script === "test")
         expect(flags.filter((path) => !existsSync(join(root, path)))).toEqual([])
       expect(page).toContain(`\`${name}\``)
@@ -71,9 +74,11 @@ describe("`npm run proof`, with real child processes,", () => {
   it.live("records the exit code and the output of a check that fails", () =>
     Effect.gen(function* () {
       const logFile = join(yield* TemporaryDirectory.make("proof"), "log")
-      const run = yield* Runs.run(["simulate", "--nodes", "4"], logFile)
+      const run = yield* Runs.run(["verify", "simulate", "--nodes", "4"], logFile)
       expect(run).toMatchObject({ code: 1, summary: "no counts" })
-      expect(readFileSync(logFile, "utf8")).toMatch(/^\$ npm run -s simulate.*\n.*must be 3 or 5/)
+      expect(readFileSync(logFile, "utf8")).toMatch(
+        /^\$ npm run -s verify -- simulate.*\n.*must be 3 or 5/
+      )
     }).pipe(Effect.scoped)
   )
 

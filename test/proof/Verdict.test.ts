@@ -6,19 +6,19 @@ import * as Verdict from "./Verdict.ts"
 
 const claim: Claim = {
   ...{ name: "keeps", claim: "It keeps writes", method: "It is tried.", isSeeded: true },
-  lineOf: (seed) => ["try", "--seed", `${seed}`],
+  lineOf: (seed) => ["demo", "--seed", `${seed}`],
   work: ["episodes"],
   faults: ["violations"],
-  control: { bug: "a lost write", line: ["try", "--planted"], finding: /write 7 is lost/ },
+  control: { bug: "a lost write", line: ["demo", "--planted"], finding: /write 7 is lost/ },
   needs: { what: "a tracer", probe: ["true"] }
 }
 
 const run = (summary: string, more: Partial<Verdict.Run> = {}): Verdict.Run => ({
-  ...{ line: ["try", "--in", "my folder"], code: 0, summary, output: summary, logFile: "try.log" },
+  ...{ line: ["demo", "--in", "my folder"], code: 0, summary, output: summary, logFile: "try.log" },
   ...more
 })
 const good = run("episodes 3, violations 0")
-const found = run("write 7 is lost", { code: 1, line: ["try", "--planted"] })
+const found = run("write 7 is lost", { code: 1, line: ["demo", "--planted"] })
 const evidence = (more: Partial<Verdict.Evidence> = {}): Verdict.Evidence => ({
   ...{ claim, runs: [good], control: found, isPossible: true },
   ...more
@@ -77,7 +77,7 @@ it("`npm run proof` exits with 1 if a check failed, and otherwise with 2 if a ch
 it("`npm run proof` prints a table with each claim, its result and the commands to repeat it, followed by the totals", () => {
   const lines = Table.text([evidence(), evidence({ control: good })]).split("\n")
   expect(lines[2]).toMatch(/^It keeps writes +│ It is tried\. +│ holds$/)
-  expect(lines).toContain("  repeat: npm run -s try -- --in 'my folder'")
-  expect(lines).toContain("  repeat: npm run -s try -- --planted")
+  expect(lines).toContain("  repeat: npm run -s demo -- --in 'my folder'")
+  expect(lines).toContain("  repeat: npm run -s demo -- --planted")
   expect(lines.at(-1)).toBe("claims 2, hold 1, failed 1, not tried 0")
 })

@@ -7,16 +7,12 @@ import * as Steps from "../../scripts/processes/Steps.ts"
 
 const page = readFileSync("docs/reference/performance.md", "utf8")
 
-it("every section of the performance page has a command, and each command names a script", () => {
+it("every section of the performance page has a command, and each command names a benchmark", () => {
   const steps = Steps.parse(page)
   expect([...new Set(steps.map(({ section }) => section))]).toEqual(page.match(/(?<=^## ).*/gm))
-  const scripts = Object.keys(JSON.parse(readFileSync("package.json", "utf8")).scripts)
+  // `test/docs.test.ts` checks that the names exist.
   for (const { command } of steps) {
-    const script = /^npm run -s (\S+)( --( [\w.-]+)+)?$/.exec(command)?.[1]
-    expect(
-      scripts.filter((name) => name !== "bench"),
-      command
-    ).toContain(script)
+    expect(command).toMatch(/^npm run -s bench -- (?!all\b)[a-z][\w-]*( [\w.-]+)*$/)
   }
 })
 
@@ -45,7 +41,8 @@ it.live("a run goes on after a failed step, and then fails with the failed comma
 )
 
 it("without etcd and Go on the PATH, the command names both, and measures nothing", async () => {
-  const { code, stderr, stdout } = await ProgramRun.run(process.execPath, ["bench/all.ts"], {
+  const line = ["scripts/dispatch.ts", "bench"]
+  const { code, stderr, stdout } = await ProgramRun.run(process.execPath, line, {
     variables: { PATH: import.meta.dirname }
   })
   expect(stderr).toMatch(/nothing was measured.*\n.*no etcd on the PATH.*\n.*install golang-go/)

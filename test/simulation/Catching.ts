@@ -1,7 +1,7 @@
 /**
  * Decides whether a seed catches a planted bug: with the bug, the run violates an invariant that the bug
- * breaks, and without it the run violates nothing. The tests and `npm run -s simulate -- --planted` share
- * this rule.
+ * breaks, and without it the run violates nothing. The tests and `npm run -s verify -- simulate --planted`
+ * share this rule.
  *
  * A bug must not count as caught because its program also breaks a correct cluster, or because the simulation
  * itself failed. Proof: `PlantedBugs.test.ts`.

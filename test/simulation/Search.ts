@@ -40,6 +40,6 @@ export async function find(
   return undefined
 }
 
-/** Returns the flags of `npm run simulate` that select this run. */
+/** Returns the flags of `npm run verify -- simulate` that select this run. */
 export const flagsOf = ({ schedule = 0, seed }: Pick<Run, "seed"> & Partial<Run>): string =>
   `--seed ${seed}${schedule === 0 ? "" : ` --schedule ${schedule}`}`

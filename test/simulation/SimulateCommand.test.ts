@@ -1,6 +1,6 @@
 /**
- * Tests `npm run simulate`: its last line, its exit code, its failure reports, and resuming a stopped
- * campaign. Uses real processes, with as few seeds as possible.
+ * Tests `npm run verify -- simulate`: its last line, its exit code, its failure reports, and resuming a
+ * stopped campaign. Uses real processes, with as few seeds as possible.
  */
 import { spawnSync } from "node:child_process"
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs"
@@ -57,7 +57,7 @@ const expectNothingHidden = (lines: ReadonlyArray<string>) => {
   expect(never.filter((what) => !possible.has(what) || isReached(what))).toEqual([])
 }
 
-describe("`npm run simulate` over several seeds", () => {
+describe("`npm run verify -- simulate` over several seeds", () => {
   it("succeeds if no invariant is violated, lists the states that it never reached, and can be resumed", () => {
     const whole = run("--seeds", "2", "--seed", "35")
     expect(whole.status).toBe(0)
@@ -84,7 +84,7 @@ describe("`npm run simulate` over several seeds", () => {
     const whole = run("--seeds", "2", "--seed", "1", "--bug", bug)
     expect(whole.status).toBe(1)
     expect(countsOf(whole.lastLine)!.slice(0, 3)).toEqual([2, 2, 0])
-    const again = `npm run -s simulate -- --seed 2 --nodes 3 --bug ${bug}`
+    const again = `npm run -s verify -- simulate --seed 2 --nodes 3 --bug ${bug}`
     expect(whole.lines).toContain(`  again: ${again}`)
     const enough = whole.lines.find((line) => line.endsWith(`${again} --only none`))
     expect(enough).toMatch(/^ {2}none of \d+ faults is needed: npm/)
@@ -109,7 +109,7 @@ describe("`npm run simulate` over several seeds", () => {
   })
 })
 
-describe("`npm run simulate` with a single seed", () => {
+describe("`npm run verify -- simulate` with a single seed", () => {
   it("succeeds if no invariant is violated, and ends with the summary line", () => {
     const { lastLine, lines, status } = run("--seed", "38")
     expect(status).toBe(0)
@@ -123,7 +123,7 @@ describe("`npm run simulate` with a single seed", () => {
     expect(countsOf(lastLine)!.slice(0, 3)).toEqual([1, 1, 0])
     const enough = lines.find((line) => line.includes("faults is needed: "))
     // The printed command reproduces the violation.
-    const printedArgs = enough!.split(" simulate -- ")[1]!.split(" ")
+    const printedArgs = enough!.split(" -- simulate ")[1]!.split(" ")
     expect(printedArgs.slice(-2)).toEqual(["--only", "none"])
     const again = run(...printedArgs)
     expect(again.status).toBe(1)
@@ -153,7 +153,7 @@ describe("the simulator's report of a failed seed", () => {
 
   it("has the violated invariant, the command that reproduces it, and the fewest faults that cause it", () => {
     const { faults } = Program.drawn(7, 5)
-    const again = "npm run -s simulate -- --seed 7 --nodes 5"
+    const again = "npm run -s verify -- simulate --seed 7 --nodes 5"
     expect(Failure.textsOf({ seed: 7, nodes: 5 }, finding)).toEqual([
       [
         "seed 7: I1: two leaders in term 3",
@@ -168,7 +168,7 @@ describe("the simulator's report of a failed seed", () => {
   it("names a seed that gives different results in two runs, and counts that as a failure", () => {
     const mismatch = { ...finding, violation: undefined, isMismatch: true, kept: [] }
     expect(Failure.textsOf({ seed: 7, nodes: 3 }, mismatch)).toEqual([
-      "seed 7: two runs differ; again: npm run -s simulate -- --seed 7 --nodes 3"
+      "seed 7: two runs differ; again: npm run -s verify -- simulate --seed 7 --nodes 3"
     ])
     const totals = Totals.withFinding(Totals.none, mismatch)
     expect(Totals.isGood(totals)).toBe(false)

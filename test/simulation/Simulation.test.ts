@@ -1,7 +1,7 @@
 /**
  * Runs whole clusters under fault programs (SPEC §19, §20). No invariant is violated, every seed is
  * reproducible, and the expected faults and states are reached. The seeds are fixed, and
- * `SIMULATION_SEED=17` sets the first seed. `npm run -s simulate` runs any number of seeds.
+ * `SIMULATION_SEED=17` sets the first seed. `npm run -s verify -- simulate` runs any number of seeds.
  */
 import { describe, expect, it } from "vitest"
 import { steps } from "./CutoverSteps.ts"

@@ -1,8 +1,8 @@
 /**
  * Replays the model's traces on the real core: after each move, every node must match the model.
  *
- * `npm run -s spec -- --keep` replays many more traces, and selects those in `traces.txt`. To show that they
- * can detect bugs, each bug planted here must make the core depart from at least one of them.
+ * `npm run -s verify -- spec --keep` replays many more traces, and selects those in `traces.txt`. To show
+ * that they can detect bugs, each bug planted here must make the core depart from at least one of them.
  */
 import { readFileSync } from "node:fs"
 import { join } from "node:path"

@@ -35,7 +35,7 @@ const failed = (lastLine: string) => ({ lastLine, exitCode: 1 })
 const allCaught = "safe 1000 traces, gaps 2 of 2 caught"
 const halfHeld = "safe 500 traces, gaps 2 of 2 caught"
 
-describe("the check of the cutover's Quint model (`npm run spec`)", () => {
+describe("the check of the cutover's Quint model (`npm run verify -- spec`)", () => {
   it("succeeds if the correct protocol variants keep their invariants and every deliberately broken variant is caught", () => {
     assert.deepStrictEqual(verdictWith({}), { lastLine: allCaught, exitCode: 0 })
   })
@@ -109,7 +109,7 @@ describe("the check of the cutover's Quint model (`npm run spec`)", () => {
   )
 })
 
-describe("consecutive seeds of `npm run spec`", () => {
+describe("consecutive seeds of `npm run verify -- spec`", () => {
   it("map to Quint seeds so far apart that their runs share no random numbers", () => {
     const drawsMax = 2n ** 31n
     for (const seed of [1n, 2n, 3n]) {

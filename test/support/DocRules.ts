@@ -1,5 +1,6 @@
 /** House rules for `test/docs.test.ts`: everything that the documentation refers to must exist. */
 import { posix } from "node:path"
+import * as Programs from "../../scripts/dispatch/Programs.ts"
 import type { Rule } from "./ImportRules.ts"
 
 /** Removes code blocks, in which hashes and brackets are not Markdown. */
@@ -94,6 +95,23 @@ export const namedPagesExist = (read: (path: string) => string | undefined): Rul
       .filter((page) => read(page) === undefined)
       .map((page) => `names ${page}, which is not there`)
 })
+
+/** `scripts` are those of `package.json`. A placeholder is in capitals, and is not checked. */
+export const scriptsExist = (scripts: Readonly<Record<string, string>>): Rule => ({
+  name: "mentioned npm scripts exist",
+  appliesTo: /^/,
+  report: (_path, text) =>
+    // A command may continue on the next line of a paragraph or a comment.
+    [...text.replace(/ *\n *(\* |\/\/ )?/g, " ").matchAll(npmRun)].flatMap(
+      ([command, script, name]) => {
+        const group = Programs.groups.get(script!)
+        const isNameKnown = !group || name === undefined || Programs.hasProgram(group, name)
+        return Object.hasOwn(scripts, script!) && isNameKnown ? [] : [`\`${command}\` runs nothing`]
+      }
+    )
+})
+
+const npmRun = /\bnpm run (?:-s )?([a-z][\w:-]*)(?: -- ([a-z][\w-]*))?/g
 
 const pageWordsMax = 3_000
 

@@ -126,7 +126,7 @@ export const harnessArrows: Rule = {
 export const commandsNeedNoTests: Rule = {
   name: "user scripts import no test code",
   appliesTo:
-    /^scripts\/((?!verify\/)[^/]+\/|(demo|sealog|start|ScriptCommand)\.ts$|with-setup\.mjs$)/,
+    /^scripts\/((?!verify\/)[^/]+\/|(demo|dispatch|sealog|start|ScriptCommand)\.ts$|with-setup\.mjs$)/,
   report: (path, text) =>
     importsOf(text)
       .filter(({ specifier }) => isRelative(specifier))

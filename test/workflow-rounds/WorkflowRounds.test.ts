@@ -1,4 +1,4 @@
-/** A short run of `npm run workflow-rounds`, with each fault once. */
+/** A short run of `npm run verify -- workflow-rounds`, with each fault once. */
 import { expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as WorkflowRounds from "./WorkflowRounds.ts"

@@ -1,6 +1,6 @@
 /**
- * Bugs that weaken the encryption of a log in a database. `npm run -s sealing-bugs` plants each in a copy of
- * the sources, so that the package holds no switch for them. Proof: `SealingBugs.test.ts`.
+ * Bugs that weaken the encryption of a log in a database. `npm run -s verify -- sealing-bugs` plants each in
+ * a copy of the sources, so that the package holds no switch for them. Proof: `SealingBugs.test.ts`.
  */
 import { readFileSync } from "node:fs"
 import { join } from "node:path"

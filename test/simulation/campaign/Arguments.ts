@@ -1,4 +1,4 @@
-/** The flags of `npm run simulate`. */
+/** The flags of `npm run verify -- simulate`. */
 import type * as Command from "effect/cli/Command"
 import * as Flag from "effect/cli/Flag"
 import * as PlantedBugs from "../PlantedBugs.ts"

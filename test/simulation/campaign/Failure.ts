@@ -10,7 +10,7 @@ import * as Seed from "./Seed.ts"
 export function commandOf({ bug, nodes, only, ...run }: Seed.Asked): string {
   const planted = bug === undefined ? "" : ` --bug ${bug}`
   const faults = only && ` --only ${only.length === 0 ? "none" : only}`
-  return `npm run -s simulate -- ${Search.flagsOf(run)} --nodes ${nodes}${planted}${faults ?? ""}`
+  return `npm run -s verify -- simulate ${Search.flagsOf(run)} --nodes ${nodes}${planted}${faults ?? ""}`
 }
 
 /** Returns one text for a replay mismatch and one for a violation, where they occurred. */

@@ -58,7 +58,7 @@ export class StoryThread {
     if (violation === undefined && !isMismatch) return undefined
     const { bug, nodes, parts = ["story"] } = this.options
     const flags = [...parts, nodes && `nodes ${nodes}`, bug && `bug ${bug}`].filter(Boolean)
-    const command = `npm run -s simulate -- --${flags.join(" --")} ${Search.flagsOf(finding)}`
+    const command = `npm run -s verify -- simulate --${flags.join(" --")} ${Search.flagsOf(finding)}`
     return `seed ${seed}: ${violation ?? "two runs differ"}\n  again: ${command}`
   }
 

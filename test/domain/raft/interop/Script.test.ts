@@ -74,7 +74,7 @@ describe("the runner of etcd's test scripts", () => {
   })
 })
 
-describe("npm run interop, which runs etcd's Raft test scripts,", () => {
+describe("npm run verify -- interop, which runs etcd's Raft test scripts,", () => {
   const program = fileURLToPath(new URL("../../../../scripts/verify/interop.ts", import.meta.url))
   const run = (files: Readonly<Record<string, string>>) => {
     const directory = mkdtempSync(join(tmpdir(), "sealog-interop-"))
