@@ -83,7 +83,10 @@ describe("the table of access grants", () => {
     const rights = { role: "write", prefix: Buffer.from("o/"), otherPrefixes } as const
     const [head, others] = ["036170700200026f2f", "01010002732f"]
     for (const [command, hex] of [
-      [{ _tag: "GrantAccess", grant: { name: "app", pin, ...rights } }, `0806${head}${pin}${others}`],
+      [
+        { _tag: "GrantAccess", grant: { name: "app", pin, ...rights } },
+        `0806${head}${pin}${others}`
+      ],
       [{ _tag: "ChangeAccess", name: "app", rights, hidesPast: true }, `0807${head}${others}01`]
     ] as const) {
       expect(AccessCommand.encode(command).toString("hex")).toBe(hex)
