@@ -36,7 +36,6 @@ const foreignFlags: Readonly<Record<string, string>> = {
   "docs/embed/postgresql.md": "--statistics",
   "docs/embed/procedures.md": "--reset",
   "docs/embed/start.md": "--global --location",
-  "docs/embed/troubleshooting.md": "--experimental-vm-modules",
   "docs/operate/data.md": "--from-key",
   "docs/operate/http.md": "--oauth2-bearer",
   "docs/operate/kek.md": `--ciphertext-blob --ciphertext-file --key --key-id --keyring --location --output
@@ -48,7 +47,7 @@ const foreignFlags: Readonly<Record<string, string>> = {
   "docs/operate/monitor.md": "--collector",
   "docs/operate/postgresql.md": "--statistics",
   "docs/operate/systemd.md": "--collector --now --reference",
-  "docs/operate/troubleshooting.md": "--previous",
+  "docs/operate/troubleshooting.md": "--experimental-vm-modules --previous",
   "docs/reference/library.md": `--dir --external --max-semi-space-size --platform ${codeOf("src/**/GcTuning.ts")}`,
   "docs/reference/npm-start.md": "--port --reset --verbose",
   "docs/reference/run.md": "--init",

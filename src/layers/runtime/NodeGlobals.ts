@@ -10,6 +10,6 @@ import { Buffer } from "node:buffer"
 export function check(): void {
   if (Buffer.prototype instanceof Uint8Array) return
   throw new TypeError(
-    "Sealog cannot run here, because jsdom or a similar sandbox has replaced Node's Uint8Array. Run this test in the environment `node`, as docs/embed/troubleshooting.md shows"
+    "Sealog cannot run here, because jsdom or a similar sandbox has replaced Node's Uint8Array. Run this test in the environment `node`, as docs/operate/troubleshooting.md#a-test-hangs-or-fails shows"
   )
 }
