@@ -86,14 +86,17 @@ export const glossary: Rule = {
   }
 }
 
-/** A message, a comment or a file of `deploy/` may name a page by its path from the root. */
+/** A message, a comment or a file of `deploy/` may name a page by its path from the root, and a heading. */
 export const namedPagesExist = (read: (path: string) => string | undefined): Rule => ({
   name: "mentioned docs pages exist",
   appliesTo: /^/,
   report: (_path, text) =>
-    (text.match(/(?<![\w/])docs\/[\w/-]+\.md/g) ?? [])
-      .filter((page) => read(page) === undefined)
-      .map((page) => `names ${page}, which is not there`)
+    [...text.matchAll(/(?<![\w/])(docs\/[\w/-]+\.md)(?:#([\w-]+))?/g)]
+      .filter(([, page, anchor]) => {
+        const pageText = read(page!)
+        return pageText === undefined || (anchor !== undefined && !anchorsOf(pageText).has(anchor))
+      })
+      .map(([name]) => `names ${name}, which is not there`)
 })
 
 /** `scripts` are those of `package.json`. A placeholder is in capitals, and is not checked. */
@@ -112,6 +115,62 @@ export const scriptsExist = (scripts: Readonly<Record<string, string>>): Rule =>
 })
 
 const npmRun = /\bnpm run (?:-s )?([a-z][\w:-]*)(?: -- ([a-z][\w-]*))?/g
+
+/** A page without the targets of its links, or the comments of any other file. */
+const proseOf = (path: string, text: string): string =>
+  path.endsWith(".md")
+    ? text.replace(/\]\([^)]*\)/g, "]")
+    : (text.match(/^\s*(\/\/|\/?\*|#).*| \/\/ .*/gm) ?? []).join("\n")
+
+/** Names that look like paths of the repository, but are not. */
+const foreignNames: ReadonlyArray<RegExp> = [
+  // Modules of packages, and the results of builds.
+  /^(effect|sealog|node_modules|dist|OTHER)\/|api-reference\/html\/|^rpc\/Rpc$/,
+  // Files of a data directory, and keys of a store.
+  /^state\/(\d|damaged)|^log\/(node-|successor\.)|^(cluster|machine|nightly)\/([a-z/]*[A-Z]{2}|n?\d)/,
+  // Patterns, files of a user's program, a unit, and protocols.
+  /\/NAME\b|\.d\.ts$|^\.(test\.ts|md)$|^(server|docs-embed-values-2)\.ts$|^\w+\/s$|^http\/(json|protobuf)$/
+]
+
+/**
+ * Pages and comments may shorten a path: they may omit its first folders and its extension, and `*` stands
+ * for a part of a name. A word counts as a path if it has the extension of a source or a page, begins with
+ * the name of a folder, or ends in a module's name. `paths` lists all files.
+ */
+export const namedPathsExist = (paths: ReadonlyArray<string>): Rule => {
+  const folders = new Set(paths.flatMap((path) => path.split("/").slice(0, -1)))
+  const forms = new Set<string>()
+  for (const path of paths) {
+    for (const form of [path, path.replace(/\.\w+$/, ""), path.replace(/\.test\.ts$/, "")]) {
+      const parts = form.split("/")
+      for (let from = 0; from < parts.length; from++) {
+        for (let until = from + 1; until <= parts.length; until++)
+          forms.add(parts.slice(from, until).join("/"))
+      }
+    }
+  }
+  const isPath = (word: string): boolean =>
+    /\.(ts|md|qnt)$|\/.*\.(m?js|go)$|^[a-z][a-z/-]*\/[A-Z][a-z]\w*$/.test(word) ||
+    (word.includes("/") && folders.has(word.split("/")[0]!))
+  const exists = (word: string, from: string): boolean => {
+    const name = word.replace(/\/$/, "")
+    if (/^\.\.?\//.test(name)) return paths.includes(posix.join(posix.dirname(from), name))
+    if (!name.includes("*")) return forms.has(name)
+    const pattern = new RegExp(`^${name.replaceAll(".", "\\.").replaceAll("*", "[^/]*")}$`)
+    return [...forms].some((form) => pattern.test(form))
+  }
+  return {
+    name: "paths in pages and comments exist",
+    appliesTo: /^/,
+    report: (path, text) =>
+      (proseOf(path, text).match(/(?<![\w./@:$~<>{}-]|[^*]\*)[\w.][\w./*-]*/g) ?? [])
+        // A full stop or the end of bold text may follow.
+        .map((word) => word.replace(/(\.|\*\*)+$/, ""))
+        .filter((word) => isPath(word) && !foreignNames.some((name) => name.test(word)))
+        .filter((word) => !exists(word, path))
+        .map((word) => `names ${word}, which is not there`)
+  }
+}
 
 const pageWordsMax = 3_000
 
