@@ -3,6 +3,8 @@
  * The entry point of the `sealog` command. It has no logic; the commands are in `layers/command/`.
  *
  * `serve` prints one line of JSON when it is ready. Logs and errors go to stderr.
+ *
+ * Proof: `test/e2e/Config.test.ts`, `test/e2e/CommandOutput.test.ts`.
  */
 import * as NodeRuntime from "@effect/platform-node/NodeRuntime"
 import * as NodeServices from "@effect/platform-node/NodeServices"

@@ -1,4 +1,8 @@
-/** Reads a duration such as `90d`, for the command and for the library. */
+/**
+ * Reads a duration such as `90d`, for the command and for the library.
+ *
+ * Proof: `test/layers/command/Flags.test.ts`, `test/layers/client/PromiseClient.test.ts`.
+ */
 import * as Duration from "effect/Duration"
 import * as Option from "effect/Option"
 

@@ -1,4 +1,8 @@
-/** Assertions for invariants. A broken invariant is a bug, so it becomes a defect and stops the node. */
+/**
+ * Assertions for invariants. A broken invariant is a bug, so it becomes a defect and stops the node.
+ *
+ * Proof: `test/domain/raft/Log.test.ts`.
+ */
 import * as MemoryShortage from "./MemoryShortage.ts"
 
 /** Thrown by {@link invariant}. Code must never catch it and continue. */

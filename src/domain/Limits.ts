@@ -4,6 +4,8 @@
  * Some limits are part of a persisted format, and that format's decoder enforces them. Never lower such a
  * limit: a replica would halt at an entry that an older release accepted. Raise such a limit only after every
  * member supports the new value. The dependencies between the limits are asserted when this module is loaded.
+ *
+ * Proof: `test/domain/kv/Command.test.ts`, `test/domain/session/SessionTable.test.ts`.
  */
 import { invariant } from "./Invariant.ts"
 

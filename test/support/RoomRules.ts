@@ -124,6 +124,31 @@ export const proofsIn = (text: string): ReadonlyArray<string> =>
     [...proof.matchAll(/`([\w./-]+)`/g)].map(([, name]) => name!)
   )
 
+/** The first comment of a file. */
+export const headerOf = (text: string): string => /\/\*\*[\s\S]*?\*\//.exec(text)?.[0] ?? ""
+
+/**
+ * Whether a module does more than import names, declare types, and give a service its key. The formatter
+ * begins each statement in the first column, and indents a class's members by two.
+ */
+const hasBehaviour = (text: string): boolean =>
+  (text.match(/^[a-z].*|^ {2}static .*/gim) ?? []).some(
+    (line) =>
+      !/^(import [^"]|(export )?(type|interface) |export class \w+ extends Context\.Service<)/.test(
+        line
+      )
+  )
+
+/** `test/Tiers.test.ts` checks that CI runs one of the named tests. */
+export const proofsAreNamed: Rule = {
+  name: "a module with behaviour names its proof",
+  appliesTo: /^src\//,
+  report: (_path, text) =>
+    hasBehaviour(text) && proofsIn(headerOf(text)).length === 0
+      ? ["its first comment names no test after `Proof:`"]
+      : []
+}
+
 /** `paths` lists all files. A comment may name a test without its folder. */
 export const proofsExist = (paths: ReadonlyArray<string>): Rule => {
   const known = new Set(paths)

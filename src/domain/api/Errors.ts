@@ -3,6 +3,8 @@
  *
  * `EndpointUnreachable` means that the write was not sent, so it was not applied. `ConnectionLost` means that
  * no response arrived, so the write may have been applied.
+ *
+ * Proof: `test/layers/rpc/RpcSocket.test.ts`, `test/layers/client/ClientFailure.test.ts`.
  */
 
 import * as Schema from "effect/Schema"

@@ -3,6 +3,8 @@
  *
  * The lists cover the coordinator's `ProposeFailure`, and the failures of forwarding a request to the leader.
  * A handler that can fail with an unlisted error does not compile.
+ *
+ * Proof: `test/layers/rpc/RpcSocket.test.ts`.
  */
 import { CutoverInFlight } from "../encryption/Errors.ts"
 import * as EngineErrors from "../engine/Errors.ts"

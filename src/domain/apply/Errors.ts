@@ -1,4 +1,8 @@
-/** The failures of applying an entry. Each of them halts the node at that entry (SPEC §11). */
+/**
+ * The failures of applying an entry. Each of them halts the node at that entry (SPEC §11).
+ *
+ * Proof: `test/domain/apply/Applier.test.ts`.
+ */
 import * as Schema from "effect/Schema"
 import * as Explanation from "../Explanation.ts"
 import { EncryptionApplyFailed, RaftUnwrapFailed } from "../encryption/Errors.ts"

@@ -1,4 +1,8 @@
-/** The errors of the capability check, which tests whether every node can use encryption (SPEC §14). */
+/**
+ * The errors of the capability check, which tests whether every node can use encryption (SPEC §14).
+ *
+ * Proof: `test/layers/encryption/CapabilityGate.test.ts`, `test/layers/encryption/SlotChange.test.ts`.
+ */
 import * as Schema from "effect/Schema"
 import { NodeName } from "../Ids.ts"
 import * as ReadableError from "../ReadableError.ts"

@@ -1,4 +1,8 @@
-/** The errors of a log that is stored in the application's database (SPEC §25). */
+/**
+ * The errors of a log that is stored in the application's database (SPEC §25).
+ *
+ * Proof: `test/layers/node/SharedNode.test.ts`.
+ */
 import * as Schema from "effect/Schema"
 import * as ReadableError from "../ReadableError.ts"
 import type { Offer } from "./Seat.ts"

@@ -1,4 +1,8 @@
-/** How long a cluster can be without a leader after its leader has failed. */
+/**
+ * How long a cluster can be without a leader after its leader has failed.
+ *
+ * Proof: `test/layers/node/ElectionTimeout.test.ts`.
+ */
 
 /** The time for the votes, and for the new leader's first commit. */
 const takeOverMillis = 2_000

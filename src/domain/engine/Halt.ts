@@ -1,4 +1,8 @@
-/** The reason why a node halted. It appears in the node's diagnostic output and status (SPEC §11). */
+/**
+ * The reason why a node halted. It appears in the node's diagnostic output and status (SPEC §11).
+ *
+ * Proof: `test/layers/command/Failure.test.ts`, `test/layers/node/SealogLaunch.test.ts`.
+ */
 import * as Schema from "effect/Schema"
 
 /** The exit code of a process whose node has halted: EX_SOFTWARE of sysexits.h. */

@@ -1,6 +1,8 @@
 /**
  * The result of applying one entry (SPEC §11). The caller that proposed the entry receives this result. A
  * refused command also has an outcome, and does not halt the node.
+ *
+ * Proof: `test/domain/apply/Applier.test.ts`.
  */
 
 import type { ResealOutcome } from "../encryption/RewriteCommand.ts"

@@ -1,4 +1,8 @@
-/** The conditions of a member that delay the expiry of keys, or put keys at risk (SPEC §28). */
+/**
+ * The conditions of a member that delay the expiry of keys, or put keys at risk (SPEC §28).
+ *
+ * Proof: `test/layers/expiry/Clocks.test.ts`, `test/layers/expiry/KeyExpiry.test.ts`.
+ */
 
 export const reasons = ["off", "noAgreement", "clockWrong", "behind"] as const
 export type Reason = (typeof reasons)[number]

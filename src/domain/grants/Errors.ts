@@ -1,4 +1,8 @@
-/** The errors of access control: a request was denied, or a change to the grants was refused. */
+/**
+ * The errors of access control: a request was denied, or a change to the grants was refused.
+ *
+ * Proof: `test/layers/operations/GrantAccess.test.ts`.
+ */
 import * as Schema from "effect/Schema"
 import * as StepAdvice from "../encryption/StepAdvice.ts"
 import * as Limits from "../Limits.ts"

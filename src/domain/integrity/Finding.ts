@@ -1,4 +1,8 @@
-/** A damaged or differing place in one member's state (SPEC §26). */
+/**
+ * A damaged or differing place in one member's state (SPEC §26).
+ *
+ * Proof: `test/layers/integrity/Check.test.ts`.
+ */
 import * as Schema from "effect/Schema"
 
 /** One damaged or differing place in a member's state. */

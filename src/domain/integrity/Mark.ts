@@ -1,4 +1,8 @@
-/** The mark of a member whose state is damaged (SPEC §26). A mark never contains the name of a key. */
+/**
+ * The mark of a member whose state is damaged (SPEC §26). A mark never contains the name of a key.
+ *
+ * Proof: `test/layers/engine/StateRebuild.test.ts`, `test/domain/Explanation.test.ts`.
+ */
 import * as CacheAdvice from "../CacheAdvice.ts"
 import * as RescueAdvice from "../RescueAdvice.ts"
 

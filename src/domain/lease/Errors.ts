@@ -1,4 +1,8 @@
-/** The errors of leases and locks. */
+/**
+ * The errors of leases and locks.
+ *
+ * Proof: `test/layers/requests/Leases.test.ts`, `test/layers/client/PromiseClient.test.ts`.
+ */
 import * as Schema from "effect/Schema"
 import { LeaseId } from "../Ids.ts"
 import * as Limits from "../Limits.ts"

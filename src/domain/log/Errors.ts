@@ -1,4 +1,8 @@
-/** The failures of the log environment. Each of them stops the node (SPEC §8, §11). */
+/**
+ * The failures of the log environment. Each of them stops the node (SPEC §8, §11).
+ *
+ * Proof: `test/domain/Explanation.test.ts`, `test/layers/storage/LmdbFailure.test.ts`.
+ */
 import * as Schema from "effect/Schema"
 import { adviceOnWrite, damageAdvice } from "../bytes/Errors.ts"
 import { SharedLogFenced } from "../database-log/Errors.ts"

@@ -1,4 +1,8 @@
-/** Errors of peer connections, snapshot transfers and admission. */
+/**
+ * Errors of peer connections, snapshot transfers and admission.
+ *
+ * Proof: `test/domain/peer/Handshake.test.ts`, `test/layers/admission/PeerAddress.test.ts`.
+ */
 
 import * as Schema from "effect/Schema"
 import * as Compatibility from "../Compatibility.ts"

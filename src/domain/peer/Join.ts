@@ -1,4 +1,8 @@
-/** The value of `--join`: the member that a joining node contacts (SPEC §15). */
+/**
+ * The value of `--join`: the member that a joining node contacts (SPEC §15).
+ *
+ * Proof: `test/layers/admission/PeerOptions.test.ts`.
+ */
 import * as Endpoint from "../Endpoint.ts"
 import * as Invitation from "./Invitation.ts"
 

@@ -1,4 +1,4 @@
-/** One slot of the replicated log (SPEC §1). */
+/** One slot of the replicated log (SPEC §1). Proof: `test/domain/raft/Replication.test.ts`. */
 import type { LogIndex, Term } from "../Ids.ts"
 
 /**

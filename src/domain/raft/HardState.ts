@@ -1,6 +1,8 @@
 /**
  * The state that a member must never lose (Raft thesis §3.8): its term and its vote in that term. The commit
  * index is stored too, so that a restarted member can apply entries before a leader contacts it.
+ *
+ * Proof: `test/domain/raft/Raft.test.ts`.
  */
 import type { LogIndex, MemberId, Term } from "../Ids.ts"
 import { noIndex, noTerm } from "./Position.ts"

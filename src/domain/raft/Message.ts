@@ -4,6 +4,8 @@
  * Local inputs (tick, campaign, propose, peer unreachable, snapshot delivered) are methods of `Raft` instead
  * of messages, so a peer cannot send them. In particular, a follower cannot send a proposal to the leader
  * through Raft (SPEC §9). The service layer forwards the client's request instead.
+ *
+ * Proof: `test/domain/raft/Raft.test.ts`.
  */
 import type { LogIndex, MemberId, Term } from "../Ids.ts"
 import type { Entry } from "./Entry.ts"

@@ -1,4 +1,8 @@
-/** The options of the Raft core. The core's behavior depends only on these options and on its inputs. */
+/**
+ * The options of the Raft core. The core's behavior depends only on these options and on its inputs.
+ *
+ * Proof: `test/domain/raft/Raft.test.ts`.
+ */
 import type { LogIndex, MemberId } from "../Ids.ts"
 import { invariant } from "../Invariant.ts"
 import type { LogReader } from "./LogReader.ts"

@@ -3,6 +3,8 @@
  *
  * `LogIndex` and `Term` are branded numbers (`Ids.ts`), and arithmetic loses the brand. These functions cast
  * the result back, which is cheaper than validating it with a schema.
+ *
+ * Proof: `test/domain/raft/Log.test.ts`.
  */
 import type { LogIndex, Term } from "../Ids.ts"
 

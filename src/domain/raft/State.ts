@@ -1,6 +1,8 @@
 /**
  * The state that is shared by the modules of the core. This state is owned by `Raft.ts`, and is private to
  * this folder.
+ *
+ * Proof: `test/domain/raft/Raft.test.ts`.
  */
 import type { MemberId, Term } from "../Ids.ts"
 import { invariant } from "../Invariant.ts"

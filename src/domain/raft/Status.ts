@@ -1,4 +1,8 @@
-/** A read-only view of the core, for the driver, operators and tests. */
+/**
+ * A read-only view of the core, for the driver, operators and tests.
+ *
+ * Proof: `test/domain/raft/Raft.test.ts`, `test/domain/raft/Progress.test.ts`.
+ */
 import type { LogIndex, MemberId, Term } from "../Ids.ts"
 import type { Membership } from "./Membership.ts"
 import type { Progress } from "./Progress.ts"

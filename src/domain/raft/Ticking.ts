@@ -1,5 +1,7 @@
 /**
  * The logical clock (Raft thesis §3.4, §6.2). The driver decides how long a tick is.
+ *
+ * Proof: `test/domain/raft/Election.test.ts`.
  */
 import { campaign } from "./Election.ts"
 import * as Quorum from "./Quorum.ts"

@@ -1,5 +1,7 @@
 /**
  * The errors of writes that are made in a session. All but `SequenceOutOfRange` come from the state machine.
+ *
+ * Proof: `test/domain/session/SessionTable.test.ts`, `test/domain/encryption/Errors.test.ts`.
  */
 import * as Schema from "effect/Schema"
 import * as ReadableError from "../ReadableError.ts"

@@ -1,4 +1,8 @@
-/** The errors for an unusable snapshot (SPEC §16). */
+/**
+ * The errors for an unusable snapshot (SPEC §16).
+ *
+ * Proof: `test/domain/snapshot/SnapshotHeader.test.ts`, `test/domain/encryption/Errors.test.ts`.
+ */
 
 import * as Result from "effect/Result"
 import * as Schema from "effect/Schema"

@@ -1,4 +1,8 @@
-/** The failures of the state environment and the data directory. */
+/**
+ * The failures of the state environment and the data directory.
+ *
+ * Proof: `test/layers/admission/StartUpGuards.test.ts`, `test/layers/storage/Permissions.test.ts`.
+ */
 import * as Schema from "effect/Schema"
 import { adviceOnWrite } from "../bytes/Errors.ts"
 import * as CacheAdvice from "../CacheAdvice.ts"

@@ -1,4 +1,8 @@
-/** The errors of watches and of the history. */
+/**
+ * The errors of watches and of the history.
+ *
+ * Proof: `test/layers/requests/WatchGaps.test.ts`, `test/layers/requests/WatchLevelGuard.test.ts`.
+ */
 import * as Schema from "effect/Schema"
 import { Revision } from "../Ids.ts"
 import * as ReadableError from "../ReadableError.ts"

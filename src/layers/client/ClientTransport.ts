@@ -1,4 +1,8 @@
-/** The connections from one client to its nodes. All services of that client share these connections. */
+/**
+ * The connections from one client to its nodes. All services of that client share these connections.
+ *
+ * Proof: `test/layers/rpc/KvFrames.test.ts`, `test/layers/client/SealogClient.test.ts`.
+ */
 import * as Context from "effect/Context"
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"

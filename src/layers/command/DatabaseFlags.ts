@@ -1,4 +1,8 @@
-/** The flags that name a log in PostgreSQL, for `sealog serve` and `sealog log move`. */
+/**
+ * The flags that name a log in PostgreSQL, for `sealog serve` and `sealog log move`.
+ *
+ * Proof: `test/e2e/DatabaseMove.test.ts`.
+ */
 import * as Flag from "effect/cli/Flag"
 import * as Effect from "effect/Effect"
 import * as Limits from "../../domain/Limits.ts"

@@ -1,4 +1,8 @@
-/** Defines and validates the flags that several commands share. */
+/**
+ * Defines and validates the flags that several commands share.
+ *
+ * Proof: `test/layers/command/Flags.test.ts`, `test/layers/command/CommandTree.test.ts`.
+ */
 
 import * as Config from "effect/Config"
 import * as Flag from "effect/cli/Flag"

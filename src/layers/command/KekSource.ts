@@ -1,4 +1,8 @@
-/** Loads the KEK for a command. All commands, including `serve`, share the same `--kek-…` flags. */
+/**
+ * Loads the KEK for a command. All commands, including `serve`, share the same `--kek-…` flags.
+ *
+ * Proof: `test/layers/admission/StartUpGuards.test.ts`, `test/e2e/KekSource.test.ts`.
+ */
 import * as Context from "effect/Context"
 import type * as Flag from "effect/cli/Flag"
 import * as Data from "effect/Data"

@@ -1,4 +1,8 @@
-/** The closing note of a command that makes the members replace their node keys (SPEC §9). */
+/**
+ * The closing note of a command that makes the members replace their node keys (SPEC §9).
+ *
+ * Proof: `test/layers/command/encryption/ClosingSentences.test.ts`.
+ */
 
 /** Names the members, or returns "" if there are none. A silent member may have finished long ago. */
 export const textOf = (waitsFor: ReadonlyArray<string> = []): string =>

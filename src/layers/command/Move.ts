@@ -1,4 +1,8 @@
-/** Defines `sealog log move`. The implementation, `LogMove`, is imported only when the command runs. */
+/**
+ * Defines `sealog log move`. The implementation, `LogMove`, is imported only when the command runs.
+ *
+ * Proof: `test/e2e/DatabaseMove.test.ts`.
+ */
 import * as Command from "effect/cli/Command"
 import * as Flag from "effect/cli/Flag"
 import * as Effect from "effect/Effect"

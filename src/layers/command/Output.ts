@@ -4,6 +4,8 @@
  * Results go to stdout. Logs and errors go to stderr. A write of a result or an error waits until the
  * operating system has accepted the bytes, so that this output is not lost when the process exits. Log lines
  * are written without waiting.
+ *
+ * Proof: `test/e2e/CommandOutput.test.ts`, `test/e2e/SharedOutput.test.ts`.
  */
 
 import * as GlobalFlag from "effect/cli/GlobalFlag"

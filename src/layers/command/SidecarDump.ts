@@ -1,4 +1,8 @@
-/** Reads the replicated encryption state of a stopped node, for `sealog sidecar dump`. */
+/**
+ * Reads the replicated encryption state of a stopped node, for `sealog sidecar dump`.
+ *
+ * Proof: `test/e2e/Admin.test.ts`.
+ */
 import * as Effect from "effect/Effect"
 import * as ReplicatedState from "../../domain/apply/ReplicatedState.ts"
 import { EncryptionStateMissing } from "../../domain/state/Errors.ts"

@@ -1,6 +1,8 @@
 /**
  * Implements the quiescence barrier, which pauses writes during a cutover. `domain/cutover/Barrier` defines
  * how the barrier's state changes, and this layer suspends and resumes the waiting fibers.
+ *
+ * Proof: `test/layers/cutover/CutoverHeld.test.ts`.
  */
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"

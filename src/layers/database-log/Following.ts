@@ -1,4 +1,8 @@
-/** Implements `SharedLog.follow`, an endless stream of log entries, by reading page after page (SPEC §25). */
+/**
+ * Implements `SharedLog.follow`, an endless stream of log entries, by reading page after page (SPEC §25).
+ *
+ * Proof: `test/layers/node/SharedCompaction.test.ts`.
+ */
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import * as Stream from "effect/Stream"

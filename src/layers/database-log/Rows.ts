@@ -1,4 +1,8 @@
-/** Decodes the rows that the statements of `SharedLogSql` return (SPEC §25). */
+/**
+ * Decodes the rows that the statements of `SharedLogSql` return (SPEC §25).
+ *
+ * Proof: `test/layers/database-log/Rows.test.ts`.
+ */
 import type { LogIndex, Term } from "../../domain/Ids.ts"
 import { invariant } from "../../domain/Invariant.ts"
 import { kinds } from "../../domain/log/EntryRecord.ts"

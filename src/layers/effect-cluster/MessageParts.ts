@@ -1,4 +1,8 @@
-/** What the functions of one message storage share: the store, the key layout, and this program's state. */
+/**
+ * What the functions of one message storage share: the store, the key layout, and this program's state.
+ *
+ * Proof: `test/layers/effect-cluster/SealogMessageStorage.test.ts`.
+ */
 import { MessageClaims } from "./MessageClaims.ts"
 import * as MessageRecords from "./MessageRecords.ts"
 import { MessageScan } from "./MessageScan.ts"

@@ -1,4 +1,8 @@
-/** Shared helpers for the storage layers of an Effect cluster: encodings, reads, retries and errors. */
+/**
+ * Shared helpers for the storage layers of an Effect cluster: encodings, reads, retries and errors.
+ *
+ * Proof: `test/layers/effect-cluster/Records.test.ts`, `test/layers/effect-cluster/QueueTaking.test.ts`.
+ */
 import { createHash } from "node:crypto"
 import * as Arr from "effect/Array"
 import { PersistenceError } from "effect/cluster/ClusterError"

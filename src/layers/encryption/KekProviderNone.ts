@@ -1,4 +1,8 @@
-/** Provides no KEK. The node serves plaintext, and refuses to start on an encrypted state. */
+/**
+ * Provides no KEK. The node serves plaintext, and refuses to start on an encrypted state.
+ *
+ * Proof: `test/layers/encryption/KekProvider.test.ts`.
+ */
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import { KekProvider } from "../../services/encryption/KekProvider.ts"

@@ -1,4 +1,8 @@
-/** Lets a call on the leader read every member's status, which `NodeKeyWait` needs (SPEC §9). */
+/**
+ * Lets a call on the leader read every member's status, which `NodeKeyWait` needs (SPEC §9).
+ *
+ * Proof: `test/e2e/RotateKek.test.ts`.
+ */
 import * as Effect from "effect/Effect"
 import { EncryptionAdmin } from "../../services/encryption/EncryptionAdmin.ts"
 import { MemberKeyStatus, type StatusOf } from "../../services/encryption/MemberKeyStatus.ts"

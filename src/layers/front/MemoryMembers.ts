@@ -1,6 +1,8 @@
 /**
  * The registry in which `MemberConnectionMemory` finds the nodes of one process. The registry outlives the
  * nodes, so that a node can be reopened.
+ *
+ * Proof: `test/layers/front/MemberConnection.test.ts`.
  */
 import type { MemberId } from "../../domain/Ids.ts"
 import type { Member } from "../../services/front/MemberConnection.ts"

@@ -1,4 +1,8 @@
-/** The error of a waiter that outlives the layer of its locks or elections. */
+/**
+ * The error of a waiter that outlives the layer of its locks or elections.
+ *
+ * Proof: `test/layers/node/ClosedLayers.test.ts`.
+ */
 import { NodeStopped } from "../../domain/engine/Errors.ts"
 
 /** Has the tag `NodeStopped`, because programs know that tag, and do not retry it on an embedded node. */

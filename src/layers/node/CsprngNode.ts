@@ -1,4 +1,8 @@
-/** Random bytes from the operating system, through `node:crypto`. */
+/**
+ * Random bytes from the operating system, through `node:crypto`.
+ *
+ * Proof: `test/layers/storage/NodeIdentityFile.test.ts`.
+ */
 import { randomFillSync } from "node:crypto"
 import * as Layer from "effect/Layer"
 import { Csprng } from "../../services/node/Csprng.ts"

@@ -1,4 +1,8 @@
-/** The stores of one node on a {@link VolatileDisk} or the tests' `MemoryDisk`. */
+/**
+ * The stores of one node on a {@link VolatileDisk} or the tests' `MemoryDisk`.
+ *
+ * Proof: `test/layers/node/Node.test.ts`.
+ */
 import * as Layer from "effect/Layer"
 import { noFiles, OpenFiles } from "../../services/storage/OpenFiles.ts"
 import * as FreeSpaceMemory from "../storage/FreeSpaceMemory.ts"

@@ -1,4 +1,8 @@
-/** The error that a layer fails with if one of its options cannot be parsed. */
+/**
+ * The error that a layer fails with if one of its options cannot be parsed.
+ *
+ * Proof: `test/layers/in-process/Open.test.ts`.
+ */
 import * as Schema from "effect/Schema"
 import * as ReadableError from "../../domain/ReadableError.ts"
 

@@ -1,4 +1,8 @@
-/** Checks that a KEK decrypts a data directory or a snapshot, for `encryption recovery verify` (SPEC §18). */
+/**
+ * Checks that a KEK decrypts a data directory or a snapshot, for `encryption recovery verify` (SPEC §18).
+ *
+ * Proof: `test/e2e/RecoveryKey.test.ts`, `test/security/ForgedSnapshot.test.ts`.
+ */
 
 import { access, constants, cp, mkdtemp } from "node:fs/promises"
 import { tmpdir } from "node:os"

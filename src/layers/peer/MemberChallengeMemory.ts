@@ -1,6 +1,8 @@
 /**
  * The in-memory version of `MemberChallengeSocket`. It sends and answers challenges on a
  * {@link MemoryNetwork}.
+ *
+ * Proof: `test/layers/peer/MemberChallengeMemory.test.ts`.
  */
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"

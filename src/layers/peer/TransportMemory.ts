@@ -1,4 +1,8 @@
-/** The in-memory version of the socket transport. It sends over a {@link MemoryNetwork}. */
+/**
+ * The in-memory version of the socket transport. It sends over a {@link MemoryNetwork}.
+ *
+ * Proof: `test/layers/peer/TransportMemory.test.ts`.
+ */
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"

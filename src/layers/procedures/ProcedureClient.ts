@@ -1,4 +1,8 @@
-/** The client through which procedures send requests. Both the command line and the library use it. */
+/**
+ * The client through which procedures send requests. Both the command line and the library use it.
+ *
+ * Proof: `test/layers/procedures/LevelCheck.test.ts`, `test/layers/operations/NodeProcedures.test.ts`.
+ */
 
 import * as Effect from "effect/Effect"
 import * as RpcClient from "effect/rpc/RpcClient"

@@ -3,6 +3,8 @@
  *
  * The Raft core, the applier and the stores are plain functions, so they report fatal errors by throwing. An
  * exception that is not one of those typed errors is a bug, and becomes an Effect defect.
+ *
+ * Proof: `test/layers/engine/Halting.test.ts`.
  */
 import * as Effect from "effect/Effect"
 import { isApplyFailure } from "../../domain/apply/Errors.ts"

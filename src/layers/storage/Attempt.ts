@@ -1,4 +1,8 @@
-/** Runs the calls of the file system and of LMDB, which report a failure by throwing. */
+/**
+ * Runs the calls of the file system and of LMDB, which report a failure by throwing.
+ *
+ * Proof: `test/layers/storage/Permissions.test.ts`.
+ */
 import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"
 import { DataDirectoryFailure } from "../../domain/state/Errors.ts"

@@ -1,4 +1,8 @@
-/** Lets a holder watch the disk under its cache while its node is still opening (SPEC §25). */
+/**
+ * Lets a holder watch the disk under its cache while its node is still opening (SPEC §25).
+ *
+ * Proof: `test/layers/database-log/CacheDisk.test.ts`.
+ */
 import * as Context from "effect/Context"
 import type { StateStore } from "../storage/StateStore.ts"
 

@@ -1,6 +1,8 @@
 /**
  * Lets the removal of a KEK ask how far each member has come with the previous key change (SPEC §18). The
  * node's front provides the function for each request, because the front owns the connections to the members.
+ *
+ * Proof: `test/layers/administration/NodeKeyWait.test.ts`.
  */
 import * as Context from "effect/Context"
 import type * as Effect from "effect/Effect"

@@ -1,4 +1,8 @@
-/** Says whether this node's state is the last copy, so that nothing can rebuild it (SPEC §26). */
+/**
+ * Says whether this node's state is the last copy, so that nothing can rebuild it (SPEC §26).
+ *
+ * Proof: `test/layers/integrity/LastCopyWrites.test.ts`.
+ */
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import { SharedLead } from "../database-log/SharedLead.ts"

@@ -1,4 +1,8 @@
-/** Says when a member rebuilds its state, and how long it waits for a peer (SPEC §26). */
+/**
+ * Says when a member rebuilds its state, and how long it waits for a peer (SPEC §26).
+ *
+ * Proof: `test/layers/engine/StateRebuild.test.ts`.
+ */
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 

@@ -1,4 +1,8 @@
-/** Set only for the temporary node of a recovery, which then passes damaged sessions (SPEC §26). */
+/**
+ * Set only for the temporary node of a recovery, which then passes damaged sessions (SPEC §26).
+ *
+ * Proof: `test/layers/operations/Rescue.test.ts`, `test/e2e/Recover.test.ts`.
+ */
 import * as Context from "effect/Context"
 import type { RetryDoubts } from "../../domain/session/RetryDoubts.ts"
 

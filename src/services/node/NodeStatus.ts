@@ -1,4 +1,8 @@
-/** The identity, role and progress of this node, as `sealog status` shows them. */
+/**
+ * The identity, role and progress of this node, as `sealog status` shows them.
+ *
+ * Proof: `test/layers/program/Kv.test.ts`, `test/layers/front/Forwarding.test.ts`.
+ */
 import * as Context from "effect/Context"
 import type * as Effect from "effect/Effect"
 import type { NodeStatus as Shape } from "../../domain/api/AdminApi.ts"

@@ -4,6 +4,8 @@
  * The node offers each page of changes to the sink. A page that the sink accepts is delivered, and the
  * watch's stream skips it. If the sink declines, the stream continues with that page. No change is skipped or
  * repeated.
+ *
+ * Proof: `test/layers/rpc/DirectWatchers.test.ts`.
  */
 import * as Context from "effect/Context"
 

@@ -4,6 +4,8 @@
  * The server sets the caller for each connection. When a request is forwarded to the leader, the caller's
  * identity is sent with it. The default caller is the operator, who has every permission. This default is
  * meant for a node's own background work, and must never apply to a connection.
+ *
+ * Proof: `test/layers/rpc/DirectWatchers.test.ts`, `test/layers/rpc/Authorization.test.ts`.
  */
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"

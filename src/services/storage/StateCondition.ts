@@ -1,4 +1,8 @@
-/** The part of the state store that only a rebuild and a scan use (SPEC §26). */
+/**
+ * The part of the state store that only a rebuild and a scan use (SPEC §26).
+ *
+ * Proof: `test/layers/integrity/DamagedReplay.test.ts`.
+ */
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"

@@ -39,6 +39,16 @@ const installSnapshot = (from: number, inTerm: number, indexOf: number) =>
     snapshot: snapshot(inTerm, indexOf, 1, 2, 3, 4)
   }) as const
 
+it.each([
+  [{ id: member(0) }, "at least 1"],
+  [{ heartbeatTicks: 0 }, "at least one tick"],
+  [{ heartbeatTicks: 10 }, "longer than a heartbeat interval"],
+  [{ inflightMessagesMax: 0 }, "at least one append"],
+  [{ inflightBytesMax: 0 }, "at least one append"]
+])("the core refuses the option %j", (options, message) => {
+  expect(() => new Node(options)).toThrow(message)
+})
+
 describe("a Ready, the batch of work that the Raft core hands out,", () => {
   it("is available exactly when there is work to do", () => {
     const node = new Node()

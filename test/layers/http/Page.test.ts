@@ -237,6 +237,19 @@ describe("the web page", () => {
     })
   )
 
+  it.live("draws the rate of writes and the latency of reads", () =>
+    Effect.gen(function* () {
+      const samples = [{ atMillis: 0, writes: 1_234, readMillis: 2.5 }]
+      const { page } = yield* opened({ ...state(), samples })
+      yield* Effect.promise(async () => {
+        await page.locator("#writes-now", { hasText: "1,234" }).waitFor()
+        assert.strictEqual(await page.locator("#reads-now").textContent(), "2.5 ms")
+        // The newest sample is at the right edge, and the peak at the top.
+        assert.match((await page.locator("#writes path").getAttribute("d"))!, /^M600\.0 6\.0/)
+      })
+    }).pipe(Effect.scoped)
+  )
+
   it.live("shows the age of its data when updates stop", () =>
     Effect.gen(function* () {
       const { page, tell } = yield* opened({ ...state(), nowMillis: 61_000 })

@@ -1,4 +1,8 @@
-/** Formats the slots of a cluster as text and as JSON (SPEC §18). */
+/**
+ * Formats the slots of a cluster as text and as JSON (SPEC §18).
+ *
+ * Proof: `test/layers/command/encryption/SlotTables.test.ts`.
+ */
 import type { SurveyedNode } from "../../../domain/api/AdminApi.ts"
 import { newestOf, waitsFor } from "../../operations/ChangeKek.ts"
 import * as Output from "../Output.ts"

@@ -1,6 +1,8 @@
 /**
  * Defines the command `sealog serve`. The implementation, `Serve`, is imported only when the command runs.
  * Other commands do not need the node's code, and start in a third of the time without it.
+ *
+ * Proof: `test/e2e/Serve.test.ts`.
  */
 
 import * as CliError from "effect/cli/CliError"

@@ -1,4 +1,8 @@
-/** The flags of `sealog serve`, and their parsed values (see `Definition`). */
+/**
+ * The flags of `sealog serve`, and their parsed values (see `Definition`).
+ *
+ * Proof: `test/e2e/Serve.test.ts`, `test/e2e/Config.test.ts`.
+ */
 import * as Config from "effect/Config"
 import type * as Command from "effect/cli/Command"
 import * as Flag from "effect/cli/Flag"

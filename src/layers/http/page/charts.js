@@ -1,4 +1,4 @@
-/** Draws the page's line charts of write rate and read latency. */
+/** Draws the page's line charts of write rate and read latency. Proof: `test/layers/http/Page.test.ts`. */
 import { at } from "./elements.js"
 
 /** @typedef {import("../ClusterWatch.ts").Sample} Sample */

@@ -1,4 +1,8 @@
-/** The dialog that asks an administrator to confirm an action, and then shows the action's result. */
+/**
+ * The dialog that asks an administrator to confirm an action, and then shows the action's result.
+ *
+ * Proof: `test/layers/http/Page.test.ts`.
+ */
 import { at, focusAgain, made, withCode } from "./elements.js"
 import * as session from "./session.js"
 

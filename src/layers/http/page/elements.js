@@ -1,4 +1,8 @@
-/** Creates and updates the page's elements. Text from users is always inserted as text, never as markup. */
+/**
+ * Creates and updates the page's elements. Text from users is always inserted as text, never as markup.
+ *
+ * Proof: `test/layers/http/Page.test.ts`.
+ */
 
 /** @param {string} id */
 export const at = (id) => /** @type {HTMLElement} */ (document.getElementById(id))

@@ -3,6 +3,8 @@
  *
  * The secret is kept in this origin's `localStorage`, which pages on other ports cannot read. The secret is
  * sent in a header, because a cookie would go to every port. It expires when `sealog ui` exits.
+ *
+ * Proof: `test/layers/http/UiServer.test.ts`.
  */
 
 const name = "sealog"
