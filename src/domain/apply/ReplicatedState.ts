@@ -184,7 +184,7 @@ export const initial = (options: {
     sidecarChecksum: 0
   })
 
-/** The failures of {@link load}. */
+/** The failures of loading the applied state. */
 export type LoadFailure = RecordCorrupted | SidecarInconsistent | SidecarOfAnotherCommit
 
 /** Turns damage into a failure. A reader throws at a wrong checksum, or a record that it cannot decrypt. */
