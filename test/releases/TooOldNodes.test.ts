@@ -1,17 +1,19 @@
-/** SPEC §9: clients and members refuse a node before 1.13.0, and say how to upgrade. */
+/** SPEC §9: clients and members refuse a node before 2.0.0, and say how to upgrade. */
 import { describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
+import * as Option from "effect/Option"
 import * as NodeProcess from "../../scripts/processes/NodeProcess.ts"
 import * as ReleasedPrograms from "../../scripts/processes/ReleasedPrograms.ts"
-import { Kv, SealogClient } from "../../src/client.ts"
+import { Kv, KvSpan, KvStore, Leases, SealogClient, SealogLocks } from "../../src/client.ts"
+import * as WaiterKey from "../../src/domain/lease/WaiterKey.ts"
 import * as ProcessCluster from "../support/ProcessCluster.ts"
 import * as Process from "../support/ProcessSealog.ts"
 import { servedNode } from "../support/ServedNode.ts"
 
 type Place = ProcessCluster.Place
 
-const advice = /before 1\.13\.0.* upgrade every node to 1\.13\.0 first, or stop all nodes/
+const advice = /before 2\.0\.0.* upgrade every node to 2\.0\.0 first, or stop all nodes/
 /** The sentence with which an old node reports that it is refused. */
 const oldRefusal = /uses a different protocol version; run compatible releases/
 /** The release e4d73ba, which has no frames. */
@@ -88,6 +90,32 @@ it.live("a client that is too old still gets right results from this release", (
     yield* kv("put b 2 --ttl 1d")
     expect(JSON.parse(yield* kv("get b --json"))).toHaveProperty("expiresAt")
     expect(yield* kv("range --all --limit 1 --reverse")).toBe("b\t2\na\t1\n")
+  })
+)
+
+it.live("a lock that a release too old has left behind excludes until its lease ends", (context) =>
+  Effect.gen(function* () {
+    const program = yield* programOf(ReleasedPrograms.tooOld, context)
+    const [place] = (yield* ProcessCluster.places(1)) as [Place]
+    const at = ["--endpoint", place.listen]
+    const old = yield* ProcessCluster.serveAt(place, [], { program })
+    yield* NodeProcess.runReleased(program, "kv", "put", "k", "v", ...at)
+    // The holder dies, so it does not release the lock.
+    const holder = ["lock", "job", "--ttl", "1h", ...at, "--", "sh", "-c", "kill -9 $PPID"]
+    yield* NodeProcess.runReleased(program, ...holder)
+    yield* Process.stop(old, "SIGTERM")
+
+    yield* ProcessCluster.serveAt(place)
+    yield* Effect.gen(function* () {
+      expect(yield* Kv.getText("k")).toBe("v")
+      const { range } = yield* KvStore
+      const { entries } = yield* range({ span: KvSpan.prefix("job/"), limit: 2, withExpiry: true })
+      expect(entries.map(({ key }) => WaiterKey.isMarked(key))).toEqual([false])
+      const isFree = Effect.map(SealogLocks.withLockIfAvailable(Effect.void, "job"), Option.isSome)
+      expect(yield* isFree).toBe(false)
+      yield* Leases.use(({ revoke }) => revoke(entries[0]!.lease!))
+      expect(yield* isFree).toBe(true)
+    }).pipe(Effect.provide(Layer.provideMerge(SealogLocks.layer(), clientOf(place.listen))))
   })
 )
 

@@ -44,7 +44,7 @@ const vouchForNode = (connection: RpcConnection.RpcConnection) =>
     const headers = { [ForwardedHeader.name]: ForwardedHeader.valueFor(addressee) }
     const introduced = {
       ...{ incarnation: Incarnation.make("ab".repeat(16)), pin: Pin.make("cd".repeat(32)) },
-      ...{ hasKek: true, softwareVersion: "1.13.0" }
+      ...{ hasKek: true, softwareVersion: "2.0.0" }
     }
     const newcomer = { nodeName: NodeName.make("n9"), address: "127.0.0.1:9", learner: true }
     return yield* Effect.flip(

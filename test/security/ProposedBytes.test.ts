@@ -81,7 +81,7 @@ const payloadsOf = (tag: string) => {
 /** What a member reports about a node that it has invited. */
 const introduced = {
   ...{ incarnation: "ab".repeat(16), pin: "cd".repeat(32) },
-  ...{ hasKek: true, softwareVersion: "1.13.0" }
+  ...{ hasKek: true, softwareVersion: "2.0.0" }
 }
 
 /** Payloads at and beyond the limits of keys, values, numbers and strings. */

@@ -18,7 +18,7 @@ const introduce = (peer: string, host: string) =>
       address: { host, port: 7001 },
       listDigest: undefined,
       hasKek: false,
-      softwareVersion: "1.13.0"
+      softwareVersion: "2.0.0"
     })
     const socket = connect(Endpoint.parse(peer)!)
     socket.write(Frame.header("introduction", body.length))

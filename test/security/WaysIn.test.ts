@@ -398,11 +398,9 @@ describe("a put or get that bypasses the RPC layer (the direct path)", () => {
       Effect.gen(function* () {
         let writeCount = 0
         const writeAll = () => Effect.sync(() => (writeCount += 1)).pipe(Effect.as([]))
-        const { asMember, memberAt } = yield* startServerWith({
+        const { memberAt } = yield* startServerWith({
           together: { ...Stub.framesAccepted, writeAll }
         })
-        const response = yield* (yield* asMember).ask((rpc) => rpc.KvGetAll(payloads.KvGetAll))
-        assert.isUndefined(response.hasDirectPath)
         const { socket } = yield* Sockets.connecting(memberAt)
         socket.write(DirectMessage.encode({ _tag: "Writes", id: 1, writes: [putOf("own/a")] }))
         // The RPC parser rejects the bytes.

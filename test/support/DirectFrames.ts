@@ -10,19 +10,19 @@ export const putOf = (key: string, value: Uint8Array = Buffer.from("v")): KvFram
   return { command, content: Command.encode(command), session: undefined }
 }
 
-/** Only a response through RPC carries the offer. */
+/** Only a response through RPC carries the protocol. */
 const answersOf = (response: {
   readonly answers: ReadonlyArray<KvFrame.Answer>
-  readonly hasDirectPath?: boolean
+  readonly protocol?: number
 }) => {
-  assert.isUndefined(response.hasDirectPath, "the frame took the direct path")
+  assert.isUndefined(response.protocol, "the frame took the direct path")
   return response.answers
 }
 
-/** Obtains the node's offer with an empty frame. `connection` must not have sent a frame yet. */
+/** Obtains the node's protocol with an empty frame. `connection` must not have sent a frame yet. */
 export const on = Effect.fnUntraced(function* ({ ask }: RpcConnection) {
-  const { hasDirectPath } = yield* ask((rpc) => rpc.KvGetAll({ keys: [], stale: true }))
-  assert.isTrue(hasDirectPath, "the node offers the direct path")
+  const { protocol } = yield* ask((rpc) => rpc.KvGetAll({ keys: [], stale: true }))
+  assert.isDefined(protocol, "the first frame took RPC")
   return {
     write: (...writes: ReadonlyArray<KvFrame.Write>) =>
       Effect.map(

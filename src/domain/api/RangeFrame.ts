@@ -41,7 +41,6 @@ export interface Page {
   readonly revision: Revision
   readonly continuation?: Uint8Array
   readonly isReversed?: boolean
-  readonly hasDeadlines?: boolean
   /** Set by the decoder. The bytes are copies that nothing else refers to, so a program may have them. */
   readonly isOwn?: true
 }
@@ -56,13 +55,7 @@ const queryFlags = {
   viewId: 64,
   all: 127
 } as const
-const pageFlags = {
-  isReversed: 1,
-  hasDeadlines: 2,
-  continuation: 4,
-  lifetimes: 8,
-  all: 15
-} as const
+const pageFlags = { isReversed: 1, continuation: 2, lifetimes: 4, all: 7 } as const
 const viewIdBytesMax = 64
 const entryHeadBytes = 22
 
@@ -132,7 +125,6 @@ export function encoderOf(page: Page): {
   const hasLifetimes = entries.some(({ lease }) => lease !== undefined)
   const flags =
     (page.isReversed ? pageFlags.isReversed : 0) |
-    (page.hasDeadlines ? pageFlags.hasDeadlines : 0) |
     (continuation ? pageFlags.continuation : 0) |
     (hasLifetimes ? pageFlags.lifetimes : 0)
   let headBytes = 11 + blockBytesOf(continuation) + entries.length * entryHeadBytes
@@ -186,8 +178,7 @@ export function decodePage(pieces: ReadonlyArray<Uint8Array>): Decoded<Page> {
     revision,
     isOwn: true,
     ...(continuation && { continuation: UnpooledBytes.copyOf(continuation) }),
-    ...(has(pageFlags.isReversed) && { isReversed: true }),
-    ...(has(pageFlags.hasDeadlines) && { hasDeadlines: true })
+    ...(has(pageFlags.isReversed) && { isReversed: true })
   })
 }
 

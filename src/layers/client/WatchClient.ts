@@ -49,7 +49,6 @@ const make = Effect.fnUntraced(function* ({ isPatient }: { readonly isPatient: b
     let hasBegun = false
     const ask = Effect.suspend(() => {
       hasResponse = false
-      // A node of release 1.13.0 waits unless the field is true.
       const isResumed = options.isResumed !== false || nextRevision !== from
       const query =
         nextRevision === undefined ? selection : { ...selection, from: nextRevision, isResumed }

@@ -7,7 +7,6 @@
 import * as Effect from "effect/Effect"
 import * as Limits from "../../domain/Limits.ts"
 import * as WaiterKey from "../../domain/lease/WaiterKey.ts"
-import type { KeyedValue } from "../../domain/machine/ValueStore.ts"
 import type { RangeOptions, RangePage } from "../../services/requests/KvStore.ts"
 import type * as RangeOrder from "./RangeOrder.ts"
 
@@ -15,13 +14,10 @@ import type * as RangeOrder from "./RangeOrder.ts"
  * A page that has lost keys is read again with a higher limit, so that it is full and still has one revision.
  * The surplus at least doubles, which bounds the reads.
  */
-export const of = <E>(
-  store: RangeOrder.Source<E>,
-  isWaiter = ({ key }: KeyedValue) => WaiterKey.isMarked(key)
-): RangeOrder.Source<E> => {
+export const of = <E>(store: RangeOrder.Source<E>): RangeOrder.Source<E> => {
   const read = (options: RangeOptions, limit: number): Effect.Effect<RangePage, E> =>
     Effect.flatMap(store.range({ ...options, limit }), (page) => {
-      const kept = page.entries.filter((entry) => !isWaiter(entry))
+      const kept = page.entries.filter(({ key }) => !WaiterKey.isMarked(key))
       const waiterCount = page.entries.length - kept.length
       if (waiterCount === 0 && limit === options.limit) return Effect.succeed(page)
       const nextLimit = Math.min(options.limit + 2 * waiterCount, Limits.rangeEntriesMax)

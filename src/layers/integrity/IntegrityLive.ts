@@ -90,19 +90,9 @@ const make = Effect.gen(function* () {
       )
     )
     const healths = yield* calls.healths
-    // A member's own check covers every row of that member.
-    const otherResults: Array<CheckedMember> = []
-    for (const id of run.unsure) {
-      if (run.absent.has(id)) continue
-      const other = yield* Effect.result(calls.checkAt(id))
-      if (Result.isFailure(other)) run.absent.set(id, other.failure.message)
-      else otherResults.push(...other.success.members.filter(({ result }) => result !== "clean"))
-    }
-    const members = scans.map(({ answer, member: [id, { nodeName }] }) => {
-      const first = resultOf({ id, nodeName }, answer, run, healths.get(id))
-      const second = otherResults.find((member) => member.id === id)
-      return first.result === "clean" ? (second ?? first) : first
-    })
+    const members = scans.map(({ answer, member: [id, { nodeName }] }) =>
+      resultOf({ id, nodeName }, answer, run, healths.get(id))
+    )
     const isConfirmed =
       wasConfirmed && [...applied.members.byId.keys()].every((id) => listed.byId.has(id))
     const isClean = isConfirmed && members.every(({ result }) => result === "clean")

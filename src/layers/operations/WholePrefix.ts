@@ -74,10 +74,6 @@ export function winnersOf(groups: ReadonlyArray<Group>): ReadonlyMap<string, Win
 const isFolder = ({ key, value }: KeyedValue): boolean =>
   value.length === 0 && key.at(-1) === "/".charCodeAt(0)
 
-/** A client that is limited to the prefix can lock only below it. A setting can have the same form. */
-const isWaiter = ({ key, lease }: KeyedValue): boolean =>
-  typeof lease === "string" && WaiterKey.hasForm(key)
-
 /**
  * Reads the prefixes until two passes in a row agree, so that the changes of one transaction arrive together.
  * A single prefix needs only one pass.
@@ -127,11 +123,11 @@ export const read = Effect.fnUntraced(function* (
     return page
   })
   const span = { _tag: "Prefix", prefix } as const
-  const result = yield* OneRevision.read(range, { span, withExpiry: true })
+  const result = yield* OneRevision.read(range, { span })
   yield* checkSize
   if (result === undefined) return yield* new PrefixNotRead({ reason: "changing", prefixes })
   return result.entries
-    .filter((entry) => !isFolder(entry) && !isWaiter(entry))
+    .filter((entry) => !isFolder(entry) && !WaiterKey.isMarked(entry.key))
     .map(({ key, revision, value }) => ({
       revision,
       name: Buffer.from(key.subarray(prefix.length)),

@@ -46,7 +46,7 @@ export const of = (
     Effect.map(SealogWatch.subscribe({ span }), (watch) => {
       const pages: Array<PageEnd> = []
       const existing = Stream.map(
-        KvPages.of(store, span, { withExpiry: true }),
+        KvPages.of(store, span),
         ({ continuation, entries, revision }) => {
           // Copy the continuation key, because a reference to it would keep the whole page in memory.
           pages.push({

@@ -8,7 +8,6 @@
  */
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
-import * as Random from "effect/Random"
 import * as Schema from "effect/Schema"
 import * as Semaphore from "effect/Semaphore"
 import * as FailureMeaning from "../../domain/api/FailureMeaning.ts"
@@ -187,10 +186,6 @@ export const run = <A, E, R>(
                 ? Effect.mapError(swap, ofKeptLease)
                 : swap
               if (succeeded) return replacement.result
-              // A node of 1.13.0 returns no lifetime. Writers that all read again stay in step, and the same
-              // one would win every time. Extra reads break the step, and need no clock.
-              if (current === undefined && attempt >= 2)
-                yield* Effect.replicateEffect(read(), yield* Random.nextIntBetween(0, 3))
               entry = yield* current ?? read()
             }
             return yield* new KeyContended({ attemptCount: attemptsMax })

@@ -27,7 +27,6 @@ export class ClusterScrub extends Context.Service<
     readonly plan: (options: Request) => Effect.Effect<
       {
         readonly cutoverIndex: LogIndex
-        readonly through?: LogIndex
         readonly members: ReadonlyArray<Planned>
         /** The time of the most recent backup (snapshot file) that any member knows of. */
         readonly savedAtMillis?: number

@@ -39,7 +39,7 @@ const status = {
   revision: 5,
   phase: 2,
   level: 12,
-  softwareVersion: "1.13.0"
+  softwareVersion: "2.0.0"
 } as const
 
 /** Encodes a value as RPC does, and decodes it with another schema. */

@@ -96,8 +96,7 @@ it.each([1, 2, 9, 100, 1_000, 100_000])(
       { ...pageOf(0, 64, 65, 1, 300), continuation: Buffer.of(1), isReversed: true },
       {
         revision,
-        entries: lifetimes.map((each, at) => ({ ...entryOf(9, at), ...each })),
-        hasDeadlines: true
+        entries: lifetimes.map((each, at) => ({ ...entryOf(9, at), ...each }))
       }
     ]
     // This RPC message looks like a page after its length.

@@ -185,15 +185,9 @@ describe("the integrity check of a cluster", () => {
     })
   )
 
-  it.effect.each([
-    { release: "this", lacking: "none" },
-    { release: "this", lacking: "the leader" },
-    { release: "this", lacking: "the leader and another member" },
-    { release: "1.13.0", lacking: "none" },
-    { release: "1.13.0", lacking: "the leader and another member" }
-  ])(
-    "compares the row behind a faster writer; missing on: $lacking; release of one member: $release",
-    ({ lacking, release }) =>
+  it.effect.each(["none", "the leader", "the leader and another member"])(
+    "compares the row behind a faster writer; missing on: %s",
+    (lacking) =>
       Effect.gen(function* () {
         const { alter, at, check, cluster, followers, leader } = yield* filled(false)
         yield* inTime(at(leader, put("z", "last")))
@@ -213,8 +207,7 @@ describe("the integrity check of a cluster", () => {
         Object.assign(own, {
           CheckPage: (request) => {
             if (request.table !== "kv" || !isLeaders(request.id)) return CheckPage(request)
-            const known = release === "this" ? request : { ...request, wantsNextKey: undefined }
-            return Effect.tap(CheckPage(known), Effect.orDie(burst))
+            return Effect.tap(CheckPage(request), Effect.orDie(burst))
           }
         } satisfies Partial<typeof own>)
         const { byName, isClean } = yield* check()

@@ -11,12 +11,14 @@ import type * as Scope from "effect/Scope"
 import * as Stream from "effect/Stream"
 import { SealogClient } from "../../../src/client.ts"
 import * as Limits from "../../../src/domain/Limits.ts"
+import * as WaiterKey from "../../../src/domain/lease/WaiterKey.ts"
 import {
   Elections,
   Kv,
   KvSpan,
   KvStore,
   KvValues,
+  Leases,
   Locks,
   SealogKeyValueStore,
   SealogLeases,
@@ -170,11 +172,12 @@ describe("a KvValues whose prefix also holds the keys of lock waiters", () => {
     "streams the changes of its own values, but not the creation or deletion of a waiter's key",
     function* () {
       const lease = yield* newLease
-      yield* Kv.put(`t/a/${id}`, "", { lease })
+      const waiter = `t/a/${WaiterKey.idOf(id)}`
+      yield* Kv.put(waiter, "", { lease })
       const events = yield* follow
-      yield* Kv.delete(`t/a/${id}`)
+      yield* Kv.delete(waiter)
       yield* holding("t/a")(Kv.put("t/a", "1"))
-      for (const value of ["n1", "n2", "3"]) yield* Kv.put(`t/${id}`, value, { lease })
+      yield* Kv.put(`t/${id}`, "3", { lease })
       yield* Kv.delete(`t/${id}`)
       expect(yield* events).toEqual(["Listed", "Put a", `Put ${id}`, `Delete ${id}`])
     }
@@ -263,7 +266,7 @@ describe("a range that holds the keys of locks and of an election", () => {
     )
   })
 
-  onNode("shows those keys to KvStore.range, in the form that 1.13.0 expects", function* () {
+  onNode("shows those keys to KvStore.range", function* () {
     const store = yield* KvStore
     yield* Effect.gen(function* () {
       const { entries } = yield* store.range({ span: KvSpan.prefix("cart/c"), limit: 1 })
@@ -286,17 +289,14 @@ onNode("a remote caller's lock outlasts the deletion of its range", function* ()
   expect(yield* isFree("job")).toBe(false)
 })
 
-onNode(
-  "a remote caller keeps and leaves a place that a gateway of 1.13.0 has stored",
-  function* () {
-    const { leave, take } = yield* RemoteLockWaiter.make
-    const place = { name: "job", leaseId: yield* newLease }
-    const { revision } = yield* Kv.put(`job/${place.leaseId}`, "", { lease: place.leaseId })
-    expect(yield* take(place)).toEqual({ fencing: revision })
-    expect(yield* leave(place)).toEqual({ deleted: true })
-    expect(yield* isFree("job")).toBe(true)
-  }
-)
+onNode("a leased key without the mark holds its lock until the lease ends", function* () {
+  const lease = yield* newLease
+  yield* Kv.put(`job/${id}`, "", { lease })
+  expect(yield* isFree("job")).toBe(false)
+  expect(yield* (yield* RemoteLockWaiter.make).holder("job")).toMatchObject({ lease })
+  yield* Leases.use(({ revoke }) => revoke(lease))
+  expect(yield* isFree("job")).toBe(true)
+})
 
 onNode("an empty lock name or election name is refused with KeyEmpty", function* () {
   const places = yield* RemoteLockWaiter.make

@@ -14,7 +14,6 @@ import * as NodeFront from "../../../src/layers/front/NodeFront.ts"
 import * as UiActions from "../../../src/layers/http/UiActions.ts"
 import * as UiEncryption from "../../../src/layers/http/UiEncryption.ts"
 import * as OwnNode from "../../../src/layers/node/OwnNode.ts"
-import * as EncryptEverything from "../../../src/layers/procedures/EncryptEverything.ts"
 import * as RpcServerSocket from "../../../src/layers/rpc/ServerSocket.ts"
 import { ClusterScrub } from "../../../src/services/cleanup/ClusterScrub.ts"
 import { CapabilityGate } from "../../../src/services/encryption/CapabilityGate.ts"
@@ -204,18 +203,6 @@ it.live("an unsafe restart refuses nobody on a finished cluster, except the page
     yield* callers.client(node)
     for (const [name, call] of Object.entries(callers))
       expect(yield* Effect.isFailure(call(node)), name).toBe(name === "pageStep")
-  })
-)
-
-it.live("the page and a program refuse a KEK source that a node of release 1.13.0 only lists", () =>
-  Effect.gen(function* () {
-    const served = yield* serve({})
-    const encryptionPreflight = Effect.succeed({ uncheckedKeks: [nodeName] })
-    const node = { ...served, client: { ...served.client, encryptionPreflight } }
-    const program = ({ client }: Node) => runProcedure(EncryptEverything.makeForProgram(client))
-    for (const call of [page, callers.pageStep, program])
-      expect((yield* Effect.flip(call(node))).message).toContain("n1: its KEK source fails")
-    expect(node.admin.status().phase).toBe(0)
   })
 )
 

@@ -83,7 +83,7 @@ it.live("a contended `modify` gets each lifetime over a socket too", () =>
   })
 )
 
-it.effect("`modify` reads the lifetime if a failed transaction lacks it, as on 1.13.0", () =>
+it.effect("`modify` reads the lifetime if a failed transaction lacks it", () =>
   Effect.gen(function* () {
     const reads = readsBeside([{}, {}, { expiresAt: hour }])
     const count = yield* Effect.updateService(reads, KvStore, (store) => ({
@@ -115,7 +115,7 @@ it.effect("a failed transaction gets no lifetime unasked, nor that of a later wr
     ].map((command) => ({ command, content: KvFrame.contentOf(command), session: undefined }))
     const [unasked] = yield* together!.writeAll(writes.slice(0, 1))
     const [overtaken] = yield* together!.writeAll(writes, undefined, true)
-    // A client of 1.13.0 can decode only this form.
+    // This decoder refuses a result that has a lifetime.
     for (const answer of [unasked, overtaken])
       expect(KvResult.decode(answer as Uint8Array)).toHaveProperty("success.succeeded", false)
   }).pipe(Effect.provide(quietNode()))

@@ -6,6 +6,7 @@ import * as Schema from "effect/Schema"
 import * as Stream from "effect/Stream"
 import { connect, SealogClient } from "../../../src/client.ts"
 import { KvApi } from "../../../src/domain/api/KvApi.ts"
+import * as WaiterKey from "../../../src/domain/lease/WaiterKey.ts"
 import { Kv, KvOperation, KvSpan, KvStore, KvValues, SealogLeases } from "../../../src/index.ts"
 import { quietNode } from "../../support/QuietNode.ts"
 import { servedNode } from "../../support/ServedNode.ts"
@@ -112,8 +113,9 @@ it.effect(
       const { leaseId: lease } = yield* SealogLeases.keep("1 hour")
       const record = `3/${"a".repeat(32)}`
       yield* view.put(record, 9, { lease })
-      for (const digit of "0123456789")
-        yield* Kv.put(`e/2/${digit.repeat(32)}`, digit < "5" ? "" : "a candidate", { lease })
+      const waiters = Array.from("0123456789", (digit) => `e/2/${WaiterKey.idOf(digit.repeat(32))}`)
+      for (const [at, key] of waiters.entries())
+        yield* Kv.put(key, at < 5 ? "" : "a candidate", { lease })
       expect(yield* pagesOf(view, { limit: 2 })).toEqual([
         ["", "1"],
         ["2", "3"],
@@ -125,7 +127,7 @@ it.effect(
       ])
       expect(yield* KvValues.count(view)).toBe(6)
       expect(yield* KvValues.deleteRange(view, { all: true })).toMatchObject({ deletedCount: 6 })
-      expect(yield* Kv.count({ prefix: "e/" })).toBe(10)
+      for (const key of waiters) expect(yield* Kv.getText(key)).toBeDefined()
     }).pipe(Effect.scoped, Effect.provide(quietNode()))
 )
 

@@ -16,14 +16,12 @@ it.effect("a member's watch gets the changes that the other member sends through
   })
 )
 
-it.effect("frames use RPC with a node of release 1.13.0, which rejects a slow direct message", () =>
+it.effect("a node of release 1.13.0 is too old, whatever it offers", () =>
   Effect.gen(function* () {
     const response = { answers: [], keepsOrder: true, hasDirectPath: true }
-    const answer = () => Effect.succeed(response)
-    const plain = { KvGetAll: answer, KvWriteAll: answer } as never
     const direct = new DirectClient(() => expect.unreachable("a direct message was sent"))
-    yield* direct.probe(plain)
-    expect(yield* direct.over(plain).KvWriteAll({ writes: [] })).toBe(response)
+    yield* direct.probe({ KvGetAll: () => Effect.succeed(response) } as never)
+    expect(direct.release).toBe("tooOld")
   })
 )
 
