@@ -20,6 +20,9 @@ interface Denial {
 const accountCures =
   "Use an access file (`sealog access add`, on an encrypted cluster), or start the node with --allow-local-users (in a program, the setting `allowLocalUsers`)"
 
+const reserved = ({ missing }: Denial) =>
+  `keys that begin with ${JSON.stringify(missing)} are read-only in the key-value store, because they are managed by the program that embeds Sealog; make the change through that program`
+
 const denials = {
   notProven: ({ missing }: Denial) => {
     if (missing === undefined)
@@ -48,10 +51,11 @@ const denials = {
     "only members of the cluster may send this request; send it from a program that runs an embedded Sealog node",
   operator: () =>
     "only the operator of this node may do that; connect to the Unix socket in the node's data directory (--endpoint DIRECTORY/SOCKET)",
-  noStore: ({ missing }: Denial) =>
-    missing === undefined
+  noStore: (denial: Denial) =>
+    denial.missing === undefined
       ? "this cluster has no key-value store, because it runs the state machine of a program that embeds Sealog; send your requests to that program"
-      : `keys that begin with ${JSON.stringify(missing)} are read-only in the key-value store, because they are managed by the program that embeds Sealog; make the change through that program`
+      : reserved(denial),
+  reserved
 } as const
 
 /** The caller is not allowed to make this request. Nothing was done. */
@@ -64,7 +68,8 @@ export class AccessDenied extends ReadableError.WithSchema<AccessDenied>()("Acce
     "lease",
     "members",
     "noStore",
-    "operator"
+    "operator",
+    "reserved"
   ]),
   /** The client's name. */
   name: Schema.optionalKey(Schema.String),
@@ -74,7 +79,7 @@ export class AccessDenied extends ReadableError.WithSchema<AccessDenied>()("Acce
    * - `role`: the role that the request requires.
    * - `prefix`: the client's first key prefix.
    * - `lease`: "keepExpiry", if `modify` or `upsert` tried to keep the key's lease.
-   * - `noStore`: the prefix of the keys that the embedding program manages.
+   * - `reserved` and `noStore`: the prefix of the keys that the embedding program manages.
    */
   missing: Schema.optionalKey(Schema.String),
   /** For `prefix`: the number of the client's further prefixes, if it has any. */

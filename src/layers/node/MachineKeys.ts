@@ -37,8 +37,7 @@ export const guard = (prefixes: ReadonlyArray<Buffer>): Layer.Layer<KvStore, nev
 function guarded(store: KvStore["Service"], prefixes: ReadonlyArray<Buffer>): KvStore["Service"] {
   const refusalOf = (keys: ReadonlyArray<Uint8Array>) => {
     const prefix = prefixes.find((prefix) => keys.some((key) => Span.startsWith(key, prefix)))
-    // `AccessDenied` has no `reason` for a reserved key, and clients of earlier releases could not decode a
-    // new reason. So use the existing reason `noStore`, and put the prefix in the field `missing`.
+    // Release 2.0.0 cannot decode the reason `reserved`.
     return prefix && new AccessDenied({ reason: "noStore", missing: prefix.toString() })
   }
   const unlessRefused = <A, E>(

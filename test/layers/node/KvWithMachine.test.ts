@@ -74,7 +74,7 @@ describe("a node with the key-value store and a custom state machine", () => {
         const store = yield* KvStore
         yield* add(1)
         const [key, value] = [text("count"), text("not a number")]
-        const refused = { _tag: "AccessDenied", missing: "count" }
+        const refused = { _tag: "AccessDenied", reason: "noStore", missing: "count" }
         const writes: ReadonlyArray<Effect.Effect<unknown, unknown>> = [
           store.put(key, value),
           store.put(text("count/2"), value),
