@@ -47,15 +47,15 @@ const cutOver = Effect.fnUntraced(function* (number: number) {
   const operator = yield* RpcClientSocket.connect(endpoints)
 
   yield* ledger.more(writesPerPart)
-  yield* operator.enableStorageEnvelope
+  yield* operator.call("EnableStorageEnvelope")
   yield* ledger.more(writesPerPart)
-  const { barrierClosedMillis } = yield* operator.enableRaftEnvelope
+  const { barrierClosedMillis } = yield* operator.call("EnableRaftEnvelope")
   yield* ledger.more(writesPerPart)
   ledger.isOver = true
   yield* Fiber.join(writing)
 
   const leader = yield* RpcClientSocket.connect(cluster.endpointOf(yield* cluster.leader))
-  const { lastCutover } = yield* leader.encryptionStatus
+  const { lastCutover } = yield* leader.call("EncryptionStatus")
   const steps = Object.entries(lastCutover?.stepMillis ?? {})
     .map(([step, millis]) => `${step} ${millis.toFixed(1)}`)
     .join(", ")

@@ -83,10 +83,10 @@ const run = Effect.fnUntraced(function* (mebibytes: number) {
     NodeProcess.serveArguments(nodeOf("n2", flags)),
     launch
   )
-  const newcomer = { nodeName: NodeName.make("n2"), address: { host: "127.0.0.1", port: ownPort } }
+  const newcomer = { nodeName: NodeName.make("n2"), address: `127.0.0.1:${ownPort}` }
   yield* Cluster.until(
     "member added",
-    Effect.as(leader.addMember({ ...newcomer, learner: true }), true)
+    Effect.as(leader.call("MemberAdd", { ...newcomer, learner: true }), true)
   )
   const startedAt = performance.now()
   const { listen } = JSON.parse(yield* learnerNode.firstLine) as { readonly listen: string }

@@ -16,11 +16,13 @@ const awaitCatchUp = Effect.fnUntraced(function* (
   node: RpcClientSocket.Client
 ) {
   for (;;) {
-    const { commitIndex } = yield* leader.status
+    const { commitIndex } = yield* leader.call("AdminStatus")
     const startedAt = performance.now()
     yield* Cluster.until(
       "node that has caught up",
-      Effect.map(node.status, ({ appliedIndex }) => (appliedIndex < commitIndex ? undefined : true))
+      Effect.map(node.call("AdminStatus"), ({ appliedIndex }) =>
+        appliedIndex < commitIndex ? undefined : true
+      )
     )
     if (performance.now() - startedAt < electionMillis) return
   }

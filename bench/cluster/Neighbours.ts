@@ -52,13 +52,13 @@ const startSealog = Effect.fnUntraced(function* (program: string | undefined, wa
   yield* ask("stop")
   const measure = Effect.fnUntraced(function* (burst: Bursts.Burst) {
     const work = yield* Bursts.prepare(burst)
-    const { term } = yield* admin.status
+    const { term } = yield* admin.call("AdminStatus")
     yield* Effect.andThen(ask("start"), Effect.sleep(1_000))
     const begunAt = performance.now()
     const hasFailed = yield* Effect.isFailure(Effect.tapError(work, Effect.logError))
     const seconds = (performance.now() - begunAt) / 1_000
     const reads = yield* Effect.andThen(Effect.sleep(1_000), ask("stop"))
-    const lostTerms = (yield* admin.status).term - term
+    const lostTerms = (yield* admin.call("AdminStatus")).term - term
     const result: Disturbance = { ...reads, lostTerms, seconds }
     return hasFailed ? { ...result, errors: result.errors + 1 } : result
   }, withClient)

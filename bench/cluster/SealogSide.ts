@@ -22,7 +22,7 @@ export const startNodes = Effect.fnUntraced(function* (
     endpoints,
     nodePids: [...cluster.nodes.values()].map(({ pid }) => pid),
     syncs: Effect.map(
-      Effect.forEach(clients, ({ nodeReport }) => nodeReport),
+      Effect.forEach(clients, ({ call }) => call("NodeReport")),
       (reports) =>
         reports.reduce(
           (sum, { metrics }) => sum + counterIn(metrics, "sealog_log_sync_seconds_count"),

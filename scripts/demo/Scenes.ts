@@ -60,13 +60,13 @@ export const otherThan = ({ cluster }: Stage, ...names: ReadonlyArray<string>) =
 /** Asks one node for its own encryption status. */
 export const encryptionAt = ({ cluster }: Stage, nodeName: string) =>
   PlainClient.connect(cluster.endpointOf(nodeName)).pipe(
-    Effect.flatMap(({ encryptionStatus }) => encryptionStatus),
+    Effect.flatMap(({ call }) => call("EncryptionStatus")),
     Effect.scoped
   )
 
 /** Returns the id of the key that seals the entries above the marker. */
 export const raftKeyOf = Effect.fnUntraced(function* ({ operator }: Stage) {
-  const { keys } = yield* operator.encryptionStatus
+  const { keys } = yield* operator.call("EncryptionStatus")
   const active = keys.find(({ isActive, purpose }) => isActive && purpose === "raft")
   if (active === undefined) return yield* new NotAsItMustBe({ message: "there is no raft key" })
   return { raftKeyId: active.id }
@@ -106,7 +106,7 @@ export const enterPhaseOne = Effect.fnUntraced(function* (
       ([match]) => match!.inLog || match!.inState
     )
   )
-  const { index } = yield* retryTemporary(stage, operator.enableStorageEnvelope)
+  const { index } = yield* retryTemporary(stage, operator.call("EnableStorageEnvelope"))
   yield* say(`phase 1: storage envelope enabled at index ${index}; the writes go on`)
   yield* ledger.more(writesPerPart)
   return { control, nameFoundOn }
@@ -125,7 +125,7 @@ export const rehearse = Effect.fnUntraced(function* (stage: Stage) {
     readonly accepted: boolean
     readonly nodes: ReadonlyArray<{ readonly nodeName: string; readonly answer: string }>
   }
-  const { phase } = yield* operator.encryptionStatus
+  const { phase } = yield* operator.call("EncryptionStatus")
   const answers = nodes.map(({ answer, nodeName }) => `${nodeName} ${answer}`).join(", ")
   yield* say(`dry run of the cutover: ${answers}; still phase ${phase}`)
   const isAcceptedByAll =
@@ -140,7 +140,7 @@ export const cutOver = Effect.fnUntraced(function* (stage: Stage) {
   const follower = otherThan(stage, leader)[0]!
   const operator = yield* PlainClient.connect(cluster.endpointOf(follower))
   const askedAt = performance.now()
-  const result = yield* retryTemporary(stage, operator.enableRaftEnvelope)
+  const result = yield* retryTemporary(stage, operator.call("EnableRaftEnvelope"))
   const interval = { askedAt, answeredAt: performance.now() }
   const sealedMark = secret("sealed")
   ledger.mark = sealedMark
@@ -164,7 +164,7 @@ export const survive = Effect.fnUntraced(function* (stage: Stage, killed: string
   })
   const successor = yield* cluster.leader
   yield* say(`${successor} leads now; the writes go on`)
-  const again = yield* operator.enableRaftEnvelope
+  const again = yield* operator.call("EnableRaftEnvelope")
   yield* ledger.more(writesPerScene)
   return { canary, again, restart: cluster.restart(killed, { flags: compacting }) }
 })
@@ -195,7 +195,10 @@ export const giveWrongKek = Effect.fnUntraced(function* (stage: Stage, spared: s
 export const wipe = Effect.fnUntraced(function* (stage: Stage, nodeName: string) {
   const { cluster, ledger, operator, say } = stage
   yield* Effect.promise(() => rm(cluster.directoryOf(nodeName), { recursive: true }))
-  yield* Cluster.until("removal", Effect.as(operator.removeMember(NodeName.make(nodeName)), true))
+  yield* Cluster.until(
+    "removal",
+    Effect.as(operator.call("MemberRemove", { nodeName: NodeName.make(nodeName) }), true)
+  )
   yield* say(`${nodeName} was stopped, wiped and removed; the writes go on`)
   yield* ledger.more(writesPerScene)
 })
@@ -206,8 +209,8 @@ export const invitedFlags = Effect.fnUntraced(function* (
   nodeName: string,
   by: string
 ) {
-  const { inviteMember } = yield* PlainClient.connect(cluster.endpointOf(by))
-  const { join } = yield* inviteMember
+  const { call } = yield* PlainClient.connect(cluster.endpointOf(by))
+  const { join } = yield* call("MemberInvite")
   return ["--join", join, "--peer-listen", cluster.peerOf(nodeName)]
 }, Effect.scoped)
 
@@ -215,7 +218,7 @@ export const invitedFlags = Effect.fnUntraced(function* (
 export const votes = ({ operator }: Stage, nodeName: string) =>
   Cluster.until(
     `vote of ${nodeName}`,
-    Effect.map(operator.members, (members) => {
+    Effect.map(operator.call("MemberList"), (members) => {
       const member = members.find((candidate) => candidate.nodeName === nodeName)
       return member?.role === "voter" ? true : undefined
     })
@@ -230,10 +233,9 @@ export const rejoin = Effect.fnUntraced(function* (stage: Stage, nodeName: strin
     ? yield* invitedFlags(stage, nodeName, member)
     : ["--join", cluster.peerOf(member), "--peer-listen", peer]
   const joining = yield* cluster.attempt(nodeName, { flags })
-  const address = Endpoint.parse(peer)!
-  const newcomer = { nodeName: NodeName.make(nodeName), address, learner: true }
+  const newcomer = { nodeName: NodeName.make(nodeName), address: peer, learner: true }
   if (!isApart) {
-    yield* Cluster.until("admission", Effect.as(operator.addMember(newcomer), true))
+    yield* Cluster.until("admission", Effect.as(operator.call("MemberAdd", newcomer), true))
   }
   yield* joining.said(/event=SnapshotInstalled/)
   yield* cluster.admit(nodeName, joining)
@@ -245,7 +247,11 @@ export const rejoin = Effect.fnUntraced(function* (stage: Stage, nodeName: strin
   yield* say(`${nodeName} is a learner: it installed a snapshot and caught up`)
   yield* ledger.more(writesPerScene)
   if (isApart) yield* votes(stage, nodeName)
-  else yield* Cluster.until("promotion", Effect.as(operator.promoteMember(newcomer.nodeName), true))
+  else
+    yield* Cluster.until(
+      "promotion",
+      Effect.as(operator.call("MemberPromote", { nodeName: newcomer.nodeName }), true)
+    )
   yield* say(`${nodeName} votes again; the writes go on`)
   yield* ledger.more(writesPerScene)
   return appliedIndex >= commitIndex

@@ -161,7 +161,7 @@ export const readBack = Effect.fnUntraced(function* (
   acknowledged: ReadonlyArray<Acknowledged>
 ) {
   const connection = yield* RpcClientSocket.connect(endpoint)
-  const { revision } = yield* connection.status
+  const { revision } = yield* connection.call("AdminStatus")
   const rows = new Map<string, { readonly value: string; readonly at: ReadonlyArray<number> }>()
   const span = { _tag: "Prefix", prefix: new TextEncoder().encode(prefix) } as const
   let continuation: Uint8Array | undefined

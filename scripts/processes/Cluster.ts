@@ -69,9 +69,9 @@ export const until = <A, E, R>(
 
 /** Returns a node's own status, or fails if the node does not answer within two seconds. */
 export const statusAt = (endpoint: Endpoint.Endpoint) =>
-  Effect.scoped(Effect.flatMap(RpcClientSocket.connect(endpoint), ({ status }) => status)).pipe(
-    Effect.timeout(2_000)
-  )
+  Effect.scoped(
+    Effect.flatMap(RpcClientSocket.connect(endpoint), ({ call }) => call("AdminStatus"))
+  ).pipe(Effect.timeout(2_000))
 
 /** Counts the elections won after the first, from the logs of processes that have ended. */
 export const leaderChanges = (ended: ReadonlyArray<NodeProcess.Ended>): number =>

@@ -48,11 +48,11 @@ const viewOf = ({ directory, stderr }: Node) =>
     return {
       isKeyPlaintext: key.includes("-----BEGIN"),
       log: stderr?.(),
-      encryption: yield* client.encryptionStatus,
-      members: yield* client.members,
-      survey: yield* client.statusSurvey,
+      encryption: yield* client.call("EncryptionStatus"),
+      members: yield* client.call("MemberList"),
+      survey: yield* client.call("StatusSurvey"),
       // The status comes last, so that its indexes cover the entries that the answers above reflect.
-      status: yield* client.status
+      status: yield* client.call("AdminStatus")
     } satisfies View
   }).pipe(Effect.scoped, Effect.timeout(viewMillisMax))
 

@@ -94,7 +94,7 @@ export const start = Effect.fnUntraced(function* (
       isOver = true
       yield* joinAll
       yield* client.get("client-0/a")
-      const { revision } = yield* client.status
+      const { revision } = yield* client.call("AdminStatus")
       const revisions = [...others, ...writers.flatMap(({ answered }) => answered.revisions)]
       assert.deepStrictEqual(
         revisions.toSorted((a, b) => a - b),

@@ -64,7 +64,7 @@ const encryptionOf = Effect.fnUntraced(
     const client = yield* RpcClientSocket.connect({ path: join(nodes[0]!.directory, "SOCKET") })
     // A read waits until the node has caught up with a leader.
     yield* Idempotent.ask(client.get("any"))
-    const { phase } = yield* client.status
+    const { phase } = yield* client.call("AdminStatus")
     if (phase < 2)
       return "the log is in plaintext; to encrypt it: npm run -s sealog -- encryption enable"
     return beginsInPlaintext

@@ -139,7 +139,10 @@ const damage = Effect.fnUntraced(function* (
 ) {
   const numbers = seededNumbers(seed)
   const leader = numbers.below(2) === 0 ? victim : other
-  yield* Cluster.until("transfer", Effect.as(other.client.transferLeadership(leader.name), true))
+  yield* Cluster.until(
+    "transfer",
+    Effect.as(other.client.call("LeaderTransfer", { nodeName: leader.name }), true)
+  )
   const state = (["running", "running", "stopped", "killed"] as const)[numbers.below(4)]!
   const kind = stage.isPlanted ? "value" : FileDamage.kinds[numbers.below(FileDamage.kinds.length)]!
   const { kill, pid } = victim.lives.at(-1)!
@@ -190,10 +193,10 @@ const recover = (stage: Stage, victim: Member, other: Member) =>
       Effect.raceFirst(Effect.as(work, undefined), Fiber.join(supervisor))
     yield* unlessGivenUp(readAllAt(stage, victim))
     // A member that passes the check must also be able to copy its state.
-    const check = victim.client.status.pipe(
+    const check = victim.client.call("AdminStatus").pipe(
       Effect.andThen(cleanCheckAt(other.client)),
       Effect.tap((isClean) =>
-        isClean ? victim.client.saveSnapshot(() => Effect.void) : Effect.void
+        isClean ? victim.client.snapshotSave(() => Effect.void) : Effect.void
       ),
       Effect.tapError(() => Effect.sleep(250))
     )

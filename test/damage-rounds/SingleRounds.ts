@@ -163,7 +163,7 @@ const serveDamaged = Effect.fnUntraced(function* (options: NodeProcess.ServeOpti
         Effect.ignore
       )
     const reading = Effect.forEach(keys.slice(from, from + 50), read, { concurrency: 25 })
-    const isUp = Effect.andThen(reading, Effect.isSuccess(client.status))
+    const isUp = Effect.andThen(reading, Effect.isSuccess(client.call("AdminStatus")))
     if (yield* Effect.raceFirst(isUp, Effect.as(end, false))) continue
     const { code, signal } = yield* end
     notes.events.push(`read ${signal ?? code}`)

@@ -159,12 +159,12 @@ describe("the commands `status`, `encryption`, `log dump` and `sidecar dump`", (
         const { state } = StoppedDirectory.environments(directory)
         const first = yield* Process.serve(options)
         const before = yield* PlainClient.connect(first.endpoint)
-        yield* before.enableStorageEnvelope
+        yield* before.call("EnableStorageEnvelope")
         yield* stop(first, "SIGTERM")
         yield* StoppedDirectory.replace(`${state}-old`, state)
         const second = yield* Process.serve(options)
         const after = yield* PlainClient.connect(second.endpoint)
-        const { cutoverIndex } = yield* after.enableRaftEnvelope
+        const { cutoverIndex } = yield* after.call("EnableRaftEnvelope")
         yield* after.put("k", "sealed value")
         yield* stop(second, "SIGTERM")
         const dump = (...given: ReadonlyArray<string>) =>

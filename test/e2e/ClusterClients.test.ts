@@ -30,11 +30,11 @@ describe("clients of a cluster", () => {
           const read = yield* third.get("k")
           assert.strictEqual(Buffer.from(read!.value).toString(), `${at}`)
         }
-        const enabled = yield* follower.enableStorageEnvelope
+        const enabled = yield* follower.call("EnableStorageEnvelope")
         assert.isFalse(enabled.wasAlreadyActive)
-        const { cutoverIndex, wasAlreadyActive } = yield* third.enableRaftEnvelope
+        const { cutoverIndex, wasAlreadyActive } = yield* third.call("EnableRaftEnvelope")
         assert.isFalse(wasAlreadyActive)
-        const again = yield* follower.enableRaftEnvelope
+        const again = yield* follower.call("EnableRaftEnvelope")
         assert.deepInclude(again, { cutoverIndex, wasAlreadyActive: true })
         assert.deepStrictEqual(yield* follower.put("k", "sealed"), { revision: 4 as never })
       })

@@ -24,12 +24,12 @@ const killedInMidCutover = Effect.gen(function* () {
   yield* client.put("k", "before")
   json(yield* sealog("encryption", "enable-storage-envelope", ...at))
   const operator = yield* start(["encryption", "enable-raft-envelope", ...at])
-  yield* Effect.repeat(client.encryptionStatus, {
+  yield* Effect.repeat(client.call("EncryptionStatus"), {
     while: ({ isBarrierClosed }) => !isBarrierClosed
   })
   const killed = yield* stop(operator, "SIGKILL")
   assert.deepInclude(killed, { signal: "SIGKILL", stdout: "" })
-  assert.include(yield* client.encryptionStatus, { phase: 1, isBarrierClosed: true })
+  assert.include(yield* client.call("EncryptionStatus"), { phase: 1, isBarrierClosed: true })
   return { options, node, at, client }
 })
 
@@ -40,15 +40,15 @@ describe("a client that is killed in the middle of a cutover", () => {
       const putting = yield* Effect.forkChild(client.put("k", "during"), {
         startImmediately: true
       })
-      const rival = yield* Effect.flip(client.enableRaftEnvelope)
+      const rival = yield* Effect.flip(client.call("EnableRaftEnvelope"))
       assert.strictEqual(rival._tag, "CutoverInFlight")
       // The command retries until the outcome of the cutover in flight is known.
       const waiting = yield* start(["encryption", "enable-raft-envelope", ...at])
-      assert.isTrue((yield* client.encryptionStatus).isBarrierClosed)
+      assert.isTrue((yield* client.call("EncryptionStatus")).isBarrierClosed)
 
       node.kill("SIGUSR2")
       yield* Fiber.join(putting)
-      const now = yield* client.encryptionStatus
+      const now = yield* client.call("EncryptionStatus")
       assert.include(now, { phase: 2, isBarrierClosed: false, isWrapFlagSet: true })
       const retried = [
         yield* waiting.end,
@@ -73,11 +73,11 @@ describe("a client that is killed in the middle of a cutover", () => {
       const client = yield* PlainClient.connect(again.endpoint)
       const entry = yield* client.get("k")
       assert.strictEqual(Buffer.from(entry!.value).toString(), "before")
-      assert.include(yield* client.encryptionStatus, { phase: 1, isBarrierClosed: false })
+      assert.include(yield* client.call("EncryptionStatus"), { phase: 1, isBarrierClosed: false })
       const at = ["--endpoint", Endpoint.format(again.endpoint), "--json"]
       const retried = json(yield* sealog("encryption", "enable-raft-envelope", ...at))
       assert.include(retried as object, { wasAlreadyActive: false })
-      assert.include(yield* client.encryptionStatus, { phase: 2, isBarrierClosed: false })
+      assert.include(yield* client.call("EncryptionStatus"), { phase: 2, isBarrierClosed: false })
     })
   )
 })

@@ -90,11 +90,11 @@ describe.concurrent("a new instance of a service on PostgreSQL", () => {
     const first = yield* cached(0)
     const writer = yield* clientOf(0)
     yield* Effect.forEach(names, (name) => writer.put(name, `of ${name}`), { concurrency: 20 })
-    const { replacedKeyId } = yield* writer.rotateDek({ purpose: "storage" })
+    const { replacedKeyId } = yield* writer.call("RotateDek", { purpose: "storage" })
     yield* Process.stop(first, "SIGTERM")
     // This cache has the rewrite's entry, but its rows are still under the old key.
     const second = yield* cached(1)
-    yield* (yield* clientOf(1)).rewrite
+    yield* (yield* clientOf(1)).call("RewriteByCopy")
     yield* Process.stop(second, "SIGTERM")
     const third = yield* cached(2)
     yield* succeed("encryption", "rewrite")

@@ -7,7 +7,6 @@ import { rm } from "node:fs/promises"
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import { answered } from "../../scripts/processes/Asking.ts"
-import * as Endpoint from "../../src/domain/Endpoint.ts"
 import * as ProcessCluster from "../support/ProcessCluster.ts"
 import * as StoppedDirectory from "../support/StoppedDirectory.ts"
 
@@ -22,7 +21,7 @@ const sealAt = Effect.fnUntraced(function* (
   yield* cluster.handTo(name)
   const client = yield* cluster.clientOf(name)
   yield* client.put(key, `sealed by ${name}`)
-  return yield* client.encryptionStatus
+  return yield* client.call("EncryptionStatus")
 }, Effect.scoped)
 
 /** Asserts that no nonce sealed two different things in these logs, and returns the number of nonces. */
@@ -73,11 +72,11 @@ describe("a node of a cluster in phase 2 whose disk was rolled back", () => {
       yield* StoppedDirectory.replace(`${directory}-restored`, directory)
 
       yield* Effect.promise(() => rm(directory, { recursive: true }))
-      yield* others.removeMember(bad)
+      yield* others.call("MemberRemove", { nodeName: bad })
       const place = cluster.placeOf(bad)
       const joining = yield* cluster.join(place, peer)
-      const address = Endpoint.parse(place.peer)!
-      yield* answered(others.addMember({ nodeName: bad, address, learner: false }))
+      const address = place.peer
+      yield* answered(others.call("MemberAdd", { nodeName: bad, address, learner: false }))
       yield* joining.firstLine
       const { writerId: another } = yield* sealAt(cluster, bad, "as another writer")
       assert.isNumber(writerId)
@@ -116,16 +115,16 @@ describe("a node of a cluster in phase 2 whose disk was rolled back", () => {
         // The node leads only until its noop is applied and it has to register.
         yield* answered(
           Effect.gen(function* () {
-            yield* Effect.ignore(client.transferLeadership(bad))
+            yield* Effect.ignore(client.call("LeaderTransfer", { nodeName: bad }))
             const own = yield* cluster.clientOf(bad)
-            return (yield* own.status).candidacyRenounced
+            return (yield* own.call("AdminStatus")).candidacyRenounced
           }).pipe(Effect.scoped)
         )
         yield* rolledBack.said(/event=CandidacyRenounced reason=LocalEpochRollback/)
         yield* client.put("afterwards", "led by another")
         for (const name of cluster.names) yield* cluster.holds(name, "afterwards", "led by another")
         const own = yield* cluster.clientOf(bad)
-        const { candidacyRenounced, role } = yield* own.status
+        const { candidacyRenounced, role } = yield* own.call("AdminStatus")
         assert.deepStrictEqual([candidacyRenounced, role], ["LocalEpochRollback", "Follower"])
         for (const name of cluster.names) yield* cluster.end(name, "SIGTERM")
         const count = yield* assertNoncesUnique(cluster.names.map(cluster.directoryOf))

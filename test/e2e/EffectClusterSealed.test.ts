@@ -24,7 +24,7 @@ it.live("the data of an Effect cluster is encrypted, and the audit covers it", (
     const { directoryOf, names } = cluster
     const endpoints = names.map((name) => Endpoint.format(cluster.endpointOf(name)))
     const admin = yield* cluster.clientOf(...names)
-    yield* admin.finishUpgrade
+    yield* admin.call("UpgradeToNewest")
     const client = yield* Layer.build(SealogClient.layer({ endpoints }))
     const messages = yield* Effect.provideContext(EncodedStorage.make({}), client)
     const queues = yield* Effect.provideContext(Layer.build(SealogPersistedQueue.layer()), client)

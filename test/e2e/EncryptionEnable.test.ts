@@ -74,7 +74,7 @@ describe("sealog encryption enable", () => {
           const refused = yield* Process.sealog(...command, ...flags)
           Process.assertRefused(refused, /nothing was done: .* pass --yes \(ConfirmationMissing\)/)
         }
-        assert.strictEqual((yield* client.encryptionStatus).phase, 0)
+        assert.strictEqual((yield* client.call("EncryptionStatus")).phase, 0)
 
         const backup = join(yield* Process.temporaryDirectory, "backup")
         for (const moment of [
@@ -132,17 +132,17 @@ describe("sealog encryption enable", () => {
         )
         assert.match(declined.stdout, /nothing was done \(ConfirmationRefused\)/)
         assert.strictEqual(declined.code, 1)
-        assert.strictEqual((yield* client.encryptionStatus).phase, 0)
+        assert.strictEqual((yield* client.call("EncryptionStatus")).phase, 0)
 
         const away = yield* cluster.follower
         yield* cluster.end(away, "SIGKILL")
         const early = yield* onTerminal("yes\n", command)
         assert.notMatch(early.stdout, /Encrypt the cluster\?/)
         assert.match(early.stdout, new RegExp(`${away}.*\\(CapabilityCheckFailed\\)`))
-        assert.strictEqual((yield* client.encryptionStatus).phase, 0)
+        assert.strictEqual((yield* client.call("EncryptionStatus")).phase, 0)
 
         yield* cluster.restart(away)
-        yield* client.enableStorageEnvelope
+        yield* client.call("EnableStorageEnvelope")
         yield* cluster.end(away, "SIGKILL")
         const withoutBackup = yield* onTerminal("yes\n", command)
         assert.match(withoutBackup.stdout, /Path of a new backup file.*\[2\/6\]/s)
@@ -154,7 +154,7 @@ describe("sealog encryption enable", () => {
         yield* Process.succeed(...verified, "--allow-unauthenticated")
         assert.match(refused.stdout, new RegExp(`${away}.*\\(CapabilityCheckFailed\\)`))
         assert.strictEqual(refused.code, 1)
-        assert.strictEqual((yield* client.encryptionStatus).phase, 1)
+        assert.strictEqual((yield* client.call("EncryptionStatus")).phase, 1)
       })
   )
 
@@ -219,7 +219,7 @@ describe("sealog encryption enable", () => {
       assert.notStrictEqual(refused.code, 0)
       assert.match(refused.stderr, /raise --store-bytes-max to \d+/)
       // Only once the rewrite is ordered does the command go on in spite of the quota.
-      yield* (yield* PlainClient.connect(node.endpoint)).rewrite
+      yield* (yield* PlainClient.connect(node.endpoint)).call("RewriteByCopy")
       const lastLine = /warning: the store is over its quota.*raise --store-bytes-max\n$/
       const done = yield* Process.sealog("encryption", "enable", "--yes", ...at)
       assert.strictEqual(done.code, 0)
@@ -279,8 +279,9 @@ describe("sealog encryption enable", () => {
       const client = yield* cluster.clientOf(...cluster.names)
       yield* client.put("k", canary)
       yield* cluster.cutOver
-      const { members } = yield* client.scrubPlan(false)
-      for (const { id } of members) yield* client.scrubMember(id, false)
+      const { members } = yield* client.call("ScrubPlan", { again: false })
+      for (const { id } of members)
+        yield* client.call("ScrubMember", { memberId: id, again: false })
       const done = yield* Process.sealog(...commandOf(cluster), "--yes", "--json")
       const answer = Process.json(done) as Answer
       assert.deepStrictEqual(

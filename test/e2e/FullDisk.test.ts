@@ -163,8 +163,8 @@ describe("sealog serve on a disk that fills up", () => {
       yield* writers.readBack(client)
 
       // Between the two free-space limits, admin requests still work. Below both, they are refused too.
-      yield* client.enableStorageEnvelope
-      yield* client.enableRaftEnvelope
+      yield* client.call("EnableStorageEnvelope")
+      yield* client.call("EnableRaftEnvelope")
       // The node then gets a new key, which it must announce in an entry that no client waits for.
       const keyFile = join(options.directory, "NODE-KEY")
       yield* answered(
@@ -177,7 +177,7 @@ describe("sealog serve on a disk that fills up", () => {
       assert.match(refused.message, /not enough disk space on node a: .*free some disk space/)
       // The node checks for the new key once a second.
       yield* Effect.repeat(writers.readBack(client), { times: 40 })
-      assert.strictEqual((yield* client.status).role, "Leader")
+      assert.strictEqual((yield* client.call("AdminStatus")).role, "Leader")
 
       // A node that restarts on the full disk is refused before it writes, and the dumps still work.
       unfill(path)
@@ -280,7 +280,7 @@ describe("sealog serve on a disk that fills up", () => {
           const tags = tagsOf(yield* running.ended)
           if (tags.includes("SpaceLow") && tags.length === 1) {
             // Every admitted write had already reached the disk, so the node survives.
-            assert.strictEqual((yield* client.status).role, "Leader")
+            assert.strictEqual((yield* client.call("AdminStatus")).role, "Leader")
             yield* stop(node, "SIGTERM")
           } else {
             const ended = yield* node.end
@@ -315,7 +315,7 @@ describe("a cluster whose leader's disk fills up", () => {
       const nodes = yield* ProcessCluster.bootstrap(places)
       const clients = yield* Effect.forEach(nodes, ({ endpoint }) => PlainClient.connect(endpoint))
       yield* clients[0]!.put("before", "there is room")
-      const statuses = yield* Effect.forEach(clients, (client) => client.status)
+      const statuses = yield* Effect.forEach(clients, (client) => client.call("AdminStatus"))
       const leader = statuses.findIndex(({ role }) => role === "Leader")
       const { place, said } = nodes[leader]!
       fillTo(place.directory, freeBytesMin - Limits.mebibyte)
@@ -323,7 +323,10 @@ describe("a cluster whose leader's disk fills up", () => {
       assert.match(logText, /handed the leadership to another member/)
       for (const [at, client] of clients.entries()) {
         yield* client.put(`after-${at}`, "written all the same")
-        assert.notStrictEqual((yield* client.status).leader, statuses[leader]!.memberId)
+        assert.notStrictEqual(
+          (yield* client.call("AdminStatus")).leader,
+          statuses[leader]!.memberId
+        )
       }
     })
   )

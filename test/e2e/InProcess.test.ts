@@ -80,7 +80,7 @@ describe("a sealog command that the test harness runs in-process", () => {
       const client = yield* RpcClientSocket.connect(node.endpoint)
       const keyPath = join(options.directory, "NODE-KEY")
       const plaintextKey = readFileSync(keyPath)
-      yield* client.enableStorageEnvelope
+      yield* client.call("EnableStorageEnvelope")
       yield* Process.stop(node, "SIGTERM")
       // The node may have sealed its key by now. It would then refuse to start without a KEK, and never halt.
       writeFileSync(keyPath, plaintextKey)

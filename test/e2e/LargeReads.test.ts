@@ -81,7 +81,7 @@ describe("a node under many large reads", () => {
         (key) => writer.put(key, new Uint8Array(rowBytes)),
         { concurrency: 100, discard: true }
       )
-      const before = yield* Effect.forEach(clients, ({ status }) => status)
+      const before = yield* Effect.forEach(clients, ({ call }) => call("AdminStatus"))
       const leading = places[before.findIndex(({ role }) => role === "Leader")]
       assert.isDefined(leading)
       const readers = yield* Effect.forEach(Array.from({ length: readersCount }), () =>
@@ -95,7 +95,7 @@ describe("a node under many large reads", () => {
         { concurrency: "unbounded" }
       )
       assert.deepStrictEqual(new Set(pages), new Set([rowsCount]))
-      const after = yield* Effect.forEach(clients, ({ status }) => status)
+      const after = yield* Effect.forEach(clients, ({ call }) => call("AdminStatus"))
       assert.deepStrictEqual(
         after.map(({ term }) => term),
         before.map(({ term }) => term)

@@ -25,11 +25,11 @@ const life = Effect.fnUntraced(function* (...flags: ReadonlyArray<string>) {
     yield* client.get(canaryKey)
     yield* Effect.flip(client.put(canaryKey.repeat(100), canaryValue))
   })
-  yield* Effect.flip(client.enableRaftEnvelope)
+  yield* Effect.flip(client.call("EnableRaftEnvelope"))
   yield* everyday
-  yield* client.enableStorageEnvelope
+  yield* client.call("EnableStorageEnvelope")
   yield* everyday
-  yield* client.enableRaftEnvelope
+  yield* client.call("EnableRaftEnvelope")
   yield* everyday
   const ended = yield* stop(node, "SIGTERM")
   assert.strictEqual(ended.code, 0, ended.stderr)

@@ -8,7 +8,6 @@ import * as Effect from "effect/Effect"
 import { answered } from "../../scripts/processes/Asking.ts"
 import * as PlainClient from "../../scripts/processes/PlainClient.ts"
 import * as Quiet from "../../scripts/processes/Quiet.ts"
-import * as Endpoint from "../../src/domain/Endpoint.ts"
 import type { NodeName } from "../../src/domain/Ids.ts"
 import { version } from "../../src/domain/Version.ts"
 import * as ProcessCluster from "../support/ProcessCluster.ts"
@@ -61,17 +60,19 @@ describe("the commands `member`, `leader` and `status`", () => {
       const joining = yield* cluster.join(newcomer)
       const client = yield* PlainClient.connect(cluster.endpoints)
       const nodeName = newcomer.nodeName as NodeName
-      const peers = Endpoint.parse(newcomer.peer)!
-      const learner = yield* answered(client.addMember({ nodeName, address: peers, learner: true }))
+      const peers = newcomer.peer
+      const learner = yield* answered(
+        client.call("MemberAdd", { nodeName, address: peers, learner: true })
+      )
       assert.deepStrictEqual(learner, { id: 4 as never, role: "learner", wasAlready: false })
       yield* joining.firstLine
-      assert.strictEqual(yield* tagOf(client.transferLeadership(nodeName)), "NotAVoter")
+      assert.strictEqual(yield* tagOf(client.call("LeaderTransfer", { nodeName })), "NotAVoter")
 
       const added = yield* sealog("member", "add", address, "--json")
       assert.deepStrictEqual(Process.json(added), { id: 4, role: "voter", wasAlready: false })
       const again = yield* sealog("member", "add", address)
       assert.strictEqual(again.stdout, "n4 was already member 4, a voter\n")
-      assert.strictEqual(yield* tagOf(client.promoteMember(nodeName)), "NotALearner")
+      assert.strictEqual(yield* tagOf(client.call("MemberPromote", { nodeName })), "NotALearner")
       yield* Quiet.wait([...names.map(cluster.placeOf), newcomer])
       const listed = yield* sealog("member", "list")
       assert.match(
@@ -82,7 +83,7 @@ describe("the commands `member`, `leader` and `status`", () => {
       const removed = yield* sealog("member", "remove", "n4")
       assert.match(removed.stdout, /^n4 \(member 4\) is removed; stop it/)
       assert.deepStrictEqual(
-        (yield* client.members).map((member) => member.nodeName),
+        (yield* client.call("MemberList")).map((member) => member.nodeName),
         names
       )
     })
@@ -111,25 +112,28 @@ describe("the commands `member`, `leader` and `status`", () => {
         assert.match(down.stdout, new RegExp(`^\\d +${third} +voter +no answer`, "m"))
         // The leader counts the member until it notices that the member is disconnected.
         yield* answered(
-          Effect.map(client.members, (members) =>
+          Effect.map(client.call("MemberList"), (members) =>
             members.find(({ isConnected, nodeName }) => nodeName === third && !isConnected)
           )
         )
-        assert.strictEqual(yield* tagOf(client.removeMember(leader)), "QuorumWouldBeLost")
+        assert.strictEqual(
+          yield* tagOf(client.call("MemberRemove", { nodeName: leader })),
+          "QuorumWouldBeLost"
+        )
 
         const place = cluster.placeOf(third)
         yield* Effect.promise(() => rm(place.directory, { recursive: true }))
         const wiped = yield* (yield* cluster.join(place)).end
         assert.strictEqual(wiped.code, 1)
         assert.match(wiped.stderr, /^sealog: .*run `sealog member replace NAME`/m)
-        const newcomer = { nodeName: third, address: Endpoint.parse(place.peer)!, learner: false }
-        const refusal = yield* Effect.flip(client.addMember(newcomer))
+        const newcomer = { nodeName: third, address: place.peer, learner: false }
+        const refusal = yield* Effect.flip(client.call("MemberAdd", newcomer))
         assert.strictEqual(refusal._tag, "MemberNameTaken")
         assert.include(refusal.message, "was it wiped?")
 
-        yield* client.removeMember(third)
+        yield* client.call("MemberRemove", { nodeName: third })
         const back = yield* cluster.join(place)
-        const added = yield* answered(client.addMember(newcomer))
+        const added = yield* answered(client.call("MemberAdd", newcomer))
         assert.deepStrictEqual(added, { id: 4 as never, role: "voter", wasAlready: false })
         yield* back.firstLine
         const node = yield* PlainClient.connect(cluster.endpoints[names.indexOf(third)]!)

@@ -46,8 +46,8 @@ describe("sealog serve --metrics-listen", () => {
 
       const client = yield* PlainClient.connect(node.endpoint)
       yield* client.put("k", "1")
-      yield* client.enableStorageEnvelope
-      const { cutoverIndex } = yield* client.enableRaftEnvelope
+      yield* client.call("EnableStorageEnvelope")
+      const { cutoverIndex } = yield* client.call("EnableRaftEnvelope")
       yield* client.put("k", "2")
       const last = yield* scrape
       const of = (name: string, labels = {}) => PrometheusText.valueOf(last, name, labels)

@@ -5,7 +5,6 @@ import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import { answered } from "../../scripts/processes/Asking.ts"
 import { inPlaintext } from "../../scripts/processes/NodeProcess.ts"
-import * as Endpoint from "../../src/domain/Endpoint.ts"
 import type { NodeName } from "../../src/domain/Ids.ts"
 import * as ProcessCluster from "../support/ProcessCluster.ts"
 import * as Process from "../support/ProcessSealog.ts"
@@ -16,13 +15,13 @@ it.live(
     Effect.gen(function* () {
       const cluster = yield* ProcessCluster.startWithKek(inPlaintext)
       const client = yield* cluster.clientOf(...cluster.names)
-      const check = Effect.map(client.cutoverDryRun, ({ nodes }) =>
+      const check = Effect.map(client.call("CutoverDryRun"), ({ nodes }) =>
         assert.deepStrictEqual(
           nodes.flatMap(({ reason }) => reason ?? []),
           []
         )
       )
-      const enable = yield* Effect.forkChild(client.enableStorageEnvelope)
+      const enable = yield* Effect.forkChild(client.call("EnableStorageEnvelope"))
       yield* Effect.forEach(cluster.names, (name) =>
         cluster.said(name, /event=PhaseEntered phase=1/)
       )
@@ -45,14 +44,14 @@ it.live(
           Effect.forever(
             Effect.gen(function* () {
               yield* client.put("k", "v")
-              assert.isTrue(isWhole(yield* client.members))
-              assert.lengthOf(yield* client.statusSurvey, 2)
+              assert.isTrue(isWhole(yield* client.call("MemberList")))
+              assert.lengthOf(yield* client.call("StatusSurvey"), 2)
             })
           ),
         { concurrency: "unbounded" }
       )
       const change = Effect.gen(function* () {
-        assert.isUndefined((yield* clients[0]!.enableStorageEnvelope).waitsFor)
+        assert.isUndefined((yield* clients[0]!.call("EnableStorageEnvelope")).waitsFor)
         yield* cluster.quiet
       })
       yield* Effect.raceFirst(use, change)
@@ -67,7 +66,7 @@ it.live(
       const away = yield* cluster.follower
       const others = cluster.othersThan(away)
       const client = yield* cluster.clientOf(...others)
-      const enable = yield* Effect.forkChild(client.enableStorageEnvelope)
+      const enable = yield* Effect.forkChild(client.call("EnableStorageEnvelope"))
       yield* cluster.said(others[0]!, /event=PhaseEntered phase=1/)
       // The leader records the new keys a few ticks later. `Trust.test.ts` has this case without timing.
       yield* cluster.end(away, "SIGKILL")
@@ -76,8 +75,8 @@ it.live(
 
       const nodeName = cluster.newcomer.nodeName as NodeName
       yield* cluster.join(cluster.newcomer, others[0])
-      const address = Endpoint.parse(cluster.newcomer.peer)!
-      yield* answered(client.addMember({ nodeName, address, learner: false }))
+      const address = cluster.newcomer.peer
+      yield* answered(client.call("MemberAdd", { nodeName, address, learner: false }))
       yield* cluster.handTo(nodeName)
       yield* client.put("k", "from the newcomer's term")
 
@@ -102,8 +101,8 @@ it.live(
       }
       yield* cluster.quiet
 
-      yield* client.removeSlots(["a"])
-      yield* client.removeSlots(["b"])
+      yield* client.call("SlotsRemove", { names: ["a"] })
+      yield* client.call("SlotsRemove", { names: ["b"] })
 
       // Each removal rotates the storage key. All three new node keys must be recorded between the rotations.
       const log = yield* cluster.said("n1", /(?:event=DekRotated purpose=storage.*){2}/s)

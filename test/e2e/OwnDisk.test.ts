@@ -34,7 +34,7 @@ const during = <A, E>(
 /** Scrubs the node. Each file must be rewritten on its own disk, because a rename cannot cross disks. */
 const scrubbed = (client: PlainClient.Client) =>
   Effect.gen(function* () {
-    const { wasClean } = yield* client.scrubMember(1 as MemberId, true)
+    const { wasClean } = yield* client.call("ScrubMember", { memberId: 1 as MemberId, again: true })
     assert.isFalse(wasClean)
   })
 

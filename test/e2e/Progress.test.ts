@@ -109,7 +109,7 @@ it.live("an export and a backup show their estimated size and remaining time", (
     yield* Effect.forEach(keys, put, { concurrency: 256, discard: true })
     // It tells what is on the disk by then.
     const isStored = Effect.map(
-      client.status,
+      client.call("AdminStatus"),
       (status) => status.keyCount === keys.length || undefined
     )
     yield* Cluster.until("a node that has stored all keys", isStored)

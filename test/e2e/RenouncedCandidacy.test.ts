@@ -25,7 +25,7 @@ const renouncedNode = Effect.gen(function* () {
   assert.strictEqual(rewritten, 1)
   const node = yield* serve(options)
   const client = yield* PlainClient.connect(node.endpoint)
-  const renounced = yield* client.status
+  const renounced = yield* client.call("AdminStatus")
   return { node, client, renounced, metrics: JSON.parse(node.readyLine).metrics as string }
 })
 

@@ -20,9 +20,9 @@ describe("sealog serve after a crash", () => {
         const options = yield* Process.freshInPlaintext
         const first = yield* serve(options)
         const before = yield* PlainClient.connect(first.endpoint)
-        yield* before.enableStorageEnvelope
+        yield* before.call("EnableStorageEnvelope")
         for (let at = 0; at < putCount; at++) yield* before.put(`k${at}`, value)
-        yield* before.enableRaftEnvelope
+        yield* before.call("EnableRaftEnvelope")
         yield* stop(first, "SIGKILL")
         // Remove the state, as if it had never reached the disk.
         const { state } = StoppedDirectory.environments(options.directory)
@@ -30,7 +30,7 @@ describe("sealog serve after a crash", () => {
 
         const second = yield* serve(options)
         const after = yield* PlainClient.connect(second.endpoint)
-        const { phase, revision, role } = yield* after.status
+        const { phase, revision, role } = yield* after.call("AdminStatus")
         assert.deepEqual([phase, revision, role], [2, putCount, "Leader"])
         const entry = yield* after.get(`k${putCount - 1}`, { stale: true })
         assert.strictEqual(entry?.value.length, value.length)

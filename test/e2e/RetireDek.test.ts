@@ -15,11 +15,11 @@ it.live(
       const cluster = yield* ProcessCluster.startWithKek()
       const client = yield* cluster.clientOf(...cluster.names)
       yield* client.put("k", "under the old key")
-      const { replacedKeyId: old } = yield* client.rotateDek({ purpose: "storage" })
+      const { replacedKeyId: old } = yield* client.call("RotateDek", { purpose: "storage" })
       const endpoint = ["--endpoint", cluster.endpoints.map(Endpoint.format).join()]
       const encryption = (...given: ReadonlyArray<string>) =>
         Process.sealog("encryption", ...given, ...endpoint)
-      const { keys } = yield* client.encryptionStatus
+      const { keys } = yield* client.call("EncryptionStatus")
       const active = keys.find((key) => key.isActive && key.purpose === "storage")!.id
 
       Process.assertRefused(yield* encryption("retire-dek", "1"), /the cluster has no key 1/)
@@ -49,7 +49,7 @@ it.live(
       })
       assert.strictEqual(retired.code, 0, retired.stderr)
       // The entries that the log retains for lagging members must not keep an old key in use forever.
-      const { replacedKeyId: oldRaft } = yield* client.rotateDek({ purpose: "raft" })
+      const { replacedKeyId: oldRaft } = yield* client.call("RotateDek", { purpose: "raft" })
       const inLog = yield* encryption("retire-dek", `${oldRaft}`)
       Process.assertRefused(
         inLog,
@@ -67,7 +67,7 @@ it.live(
       const again = yield* cluster.clientOf(...cluster.names)
       const entry = yield* again.get("k")
       assert.strictEqual(`${entry && Buffer.from(entry.value)}`, "under the old key")
-      const keyIds = (yield* again.encryptionStatus).keys.map(({ id }) => id)
+      const keyIds = (yield* again.call("EncryptionStatus")).keys.map(({ id }) => id)
       assert.notInclude(keyIds, old)
     })
 )

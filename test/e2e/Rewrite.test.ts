@@ -24,15 +24,15 @@ it.live(
       Process.assertRefused(early, /`sealog encryption enable`/)
       yield* cluster.cutOver
 
-      const begun = yield* client.rewrite
+      const begun = yield* client.call("RewriteByCopy")
       assert.isFalse(begun.wasAlreadyBegun)
       const leader = yield* cluster.leader
       yield* cluster.end(leader, "SIGKILL")
       yield* client.put("k7", "meanwhile")
       yield* cluster.restart(leader)
       const hasEnded = Effect.forEach(cluster.names, (name) =>
-        Effect.flatMap(cluster.clientOf(name), ({ encryptionStatus }) =>
-          Effect.map(encryptionStatus, ({ rewrite }) => (rewrite?.endedIndex ?? 0) !== 0)
+        Effect.flatMap(cluster.clientOf(name), ({ call }) =>
+          Effect.map(call("EncryptionStatus"), ({ rewrite }) => (rewrite?.endedIndex ?? 0) !== 0)
         )
       )
       assert.deepStrictEqual(yield* hasEnded, [false, false, false])

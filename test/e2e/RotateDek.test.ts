@@ -47,8 +47,8 @@ describe("sealog encryption rotate-dek", () => {
           Effect.map(client.put(key, `value of ${key}`), () => written.push(key))
 
         let last: Rotated | undefined
-        for (const enable of ["enableStorageEnvelope", "enableRaftEnvelope"] as const) {
-          yield* client[enable]
+        for (const enable of ["EnableStorageEnvelope", "EnableRaftEnvelope"] as const) {
+          yield* client.call(enable)
           yield* write(`${enable}: before`)
           for (const purpose of purposes) {
             last = Process.json(yield* rotateDek(node.address, purpose, "--json")) as Rotated
@@ -68,7 +68,7 @@ describe("sealog encryption rotate-dek", () => {
         const unknown = yield* rotateDek(node.address, "raft", "--replaces", "1")
         Process.assertRefused(unknown, /no raft key 1; see `sealog encryption status`/)
 
-        const { keys } = yield* client.encryptionStatus
+        const { keys } = yield* client.call("EncryptionStatus")
         assert.strictEqual(keys.filter(({ isActive }) => isActive).length, 2)
         assert.strictEqual(keys.length, 2 + 4 + 1)
         assert.isTrue(keys.find(({ id }) => id === done.keyId)?.isActive)
@@ -80,7 +80,7 @@ describe("sealog encryption rotate-dek", () => {
         for (const key of [...written, "after the restart"]) {
           assert.strictEqual(text((yield* reader.get(key))?.value), `value of ${key}`)
         }
-        const keysAfterRestart = (yield* reader.encryptionStatus).keys
+        const keysAfterRestart = (yield* reader.call("EncryptionStatus")).keys
         assert.deepStrictEqual(keysAfterRestart.map(identityOf), keys.map(identityOf))
       })
   )

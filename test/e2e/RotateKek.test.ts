@@ -37,7 +37,7 @@ it.live("the KEK is replaced while the cluster serves, even if a node restarts i
 
     const rotated = yield* encryption("rotate-kek", "2027", "--kek-file", kekFile)
     assert.strictEqual(rotated.code, 0, rotated.stderr)
-    const status = yield* client.encryptionStatus
+    const status = yield* client.call("EncryptionStatus")
     assert.deepStrictEqual(
       status.kek?.slots.map(({ name }) => name),
       ["2027"]

@@ -142,8 +142,8 @@ const onNode = (directory: string) =>
   )
 
 /** Returns how many values are plaintext, and how many each key seals. */
-const valueCounts = withClient(({ clusterAudit }) =>
-  Effect.map(clusterAudit, ({ members }) => {
+const valueCounts = withClient(({ call }) =>
+  Effect.map(call("ClusterAudit"), ({ members }) => {
     const { clearCount, sealed } = members[0]!.audit!.values
     return {
       0: clearCount,

@@ -32,7 +32,7 @@ describe("sealog serve", () => {
           Buffer.from((yield* reader.get("kept"))!.value).toString(),
           "over a stop"
         )
-        assert.strictEqual((yield* reader.status).bootCount, 2)
+        assert.strictEqual((yield* reader.call("AdminStatus")).bootCount, 2)
         assert.strictEqual((yield* stop(again, "SIGINT")).code, 0)
       })
   )
@@ -43,8 +43,8 @@ describe("sealog serve", () => {
       const node = yield* serve(options)
       const client = yield* PlainClient.connect(node.endpoint)
       yield* client.put("before", "plain")
-      yield* client.enableStorageEnvelope
-      const { cutoverIndex } = yield* client.enableRaftEnvelope
+      yield* client.call("EnableStorageEnvelope")
+      const { cutoverIndex } = yield* client.call("EnableRaftEnvelope")
       yield* client.put("after", "sealed")
       assert.strictEqual((yield* stop(node, "SIGKILL")).signal, "SIGKILL")
 
@@ -52,7 +52,7 @@ describe("sealog serve", () => {
       const reader = yield* PlainClient.connect(again.endpoint)
       assert.strictEqual(Buffer.from((yield* reader.get("before"))!.value).toString(), "plain")
       assert.strictEqual(Buffer.from((yield* reader.get("after"))!.value).toString(), "sealed")
-      const { cutoverIndex: kept, phase } = yield* reader.encryptionStatus
+      const { cutoverIndex: kept, phase } = yield* reader.call("EncryptionStatus")
       assert.deepStrictEqual({ kept, phase }, { kept: cutoverIndex, phase: 2 })
       yield* stop(again, "SIGTERM")
 

@@ -56,7 +56,7 @@ describe("clients with a session", () => {
       const operator = yield* RpcClientSocket.connect(atSteady)
       const leaderToLose = Effect.gen(function* () {
         // A node that has just restarted may not be following the leader yet.
-        const transfer = Effect.retry(operator.transferLeadership(second), {
+        const transfer = Effect.retry(operator.call("LeaderTransfer", { nodeName: second }), {
           while: ({ _tag }) => _tag === "LeadershipTransferFailed",
           times: transfersMax
         })
@@ -76,10 +76,12 @@ describe("clients with a session", () => {
       yield* writers.more(5, "SIGSTOP of the leader")
       cluster.signal(frozen, "SIGCONT")
 
-      assert.isFalse((yield* operator.enableStorageEnvelope).wasAlreadyActive)
+      assert.isFalse((yield* operator.call("EnableStorageEnvelope")).wasAlreadyActive)
       yield* writers.more(5, "the first enable")
       const leader = yield* leaderToLose
-      const cutover = yield* Effect.forkChild(RpcIdempotent.ask(operator.enableRaftEnvelope))
+      const cutover = yield* Effect.forkChild(
+        RpcIdempotent.ask(operator.call("EnableRaftEnvelope"))
+      )
       yield* cluster.said(leader, /marker appended/)
       yield* cluster.end(leader, "SIGKILL")
       const first = yield* Effect.result(Fiber.join(cutover))
@@ -87,7 +89,7 @@ describe("clients with a session", () => {
       yield* cluster.restart(leader)
       // If no other member had the marker, the next leader checks all members, and one of them was down.
       if (Result.isFailure(first)) assert.strictEqual(first.failure._tag, "CapabilityCheckFailed")
-      const { cutoverIndex } = yield* RpcIdempotent.ask(operator.enableRaftEnvelope).pipe(
+      const { cutoverIndex } = yield* RpcIdempotent.ask(operator.call("EnableRaftEnvelope")).pipe(
         Effect.retry({ while: ({ _tag }) => _tag === "CapabilityCheckFailed", times: gatesMax })
       )
       if (Result.isSuccess(first)) assert.strictEqual(cutoverIndex, first.success.cutoverIndex)
@@ -95,7 +97,7 @@ describe("clients with a session", () => {
 
       const client = yield* RpcClientSocket.connect(endpoints)
       yield* writers.wroteOnce(client)
-      const nodes = yield* Effect.repeat(client.encryptionSurvey, {
+      const nodes = yield* Effect.repeat(client.call("EncryptionSurvey"), {
         while: (reports) => reports.some(({ status }) => status?.phase !== 2)
       })
       assert.strictEqual(nodes.length, 3)

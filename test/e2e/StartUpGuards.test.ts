@@ -48,8 +48,8 @@ class Stopped extends Context.Service<
       for (const phase of [0, 1, 2] as const) {
         const node = yield* serve(options)
         const client = yield* PlainClient.connect(node.endpoint)
-        if (phase === 1) yield* client.enableStorageEnvelope
-        if (phase === 2) yield* client.enableRaftEnvelope
+        if (phase === 1) yield* client.call("EnableStorageEnvelope")
+        if (phase === 2) yield* client.call("EnableRaftEnvelope")
         yield* client.put(`phase ${phase}`, "value")
         yield* stop(node, "SIGTERM")
         yield* replace(phases[phase], directory)

@@ -42,7 +42,7 @@ describe("a node of a cluster in phase 2", () => {
         const cluster = yield* ProcessCluster.startWithKek()
         const client = yield* cluster.clientOf(...cluster.names)
         yield* client.put("k", "v")
-        const { cutoverIndex, keys } = yield* client.encryptionStatus
+        const { cutoverIndex, keys } = yield* client.call("EncryptionStatus")
         assert.lengthOf(keys, 2)
         const ids = keys.map(({ id }) => id).toSorted((a, b) => a - b)
         yield* refusedAlone(cluster, {
@@ -64,7 +64,7 @@ describe("a node of a cluster in phase 2", () => {
           )
         })
         const statuses = yield* Effect.forEach(cluster.names, (name) =>
-          Effect.flatMap(cluster.clientOf(name), ({ encryptionStatus }) => encryptionStatus)
+          Effect.flatMap(cluster.clientOf(name), ({ call }) => call("EncryptionStatus"))
         )
         assert.deepStrictEqual(
           statuses.map((status) => [status.phase, status.cutoverIndex]),

@@ -62,8 +62,8 @@ describe("a node that is traced with strace", () => {
           Effect.fnUntraced(function* ({ endpoint }) {
             const client = yield* PlainClient.connect(endpoint)
             yield* putInOrder(client, plain)
-            yield* client.enableStorageEnvelope
-            yield* client.enableRaftEnvelope
+            yield* client.call("EnableStorageEnvelope")
+            yield* client.call("EnableRaftEnvelope")
             yield* putInOrder(client, sealed)
           }, Effect.scoped),
           // At higher levels the node changes its key in the background, in an entry that no client waits

@@ -22,7 +22,7 @@ it.live(
       const node = yield* Process.serve({ directory, nodeName: "a", flags })
       const client = yield* PlainClient.connect(Endpoint.parse(node.address)!)
       yield* client.put("secret-key", "secret-value")
-      yield* client.status
+      yield* client.call("AdminStatus")
       const sent = yield* answered(
         Effect.sync(() => requests.find(({ body }) => body.includes("AdminStatus")))
       )

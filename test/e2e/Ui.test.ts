@@ -153,7 +153,7 @@ describe("sealog ui", () => {
           await page.getByText("older values may still be in plaintext").waitFor()
         })
         // Nothing is sealed before the members have copied their files.
-        yield* client.rewrite
+        yield* client.call("RewriteByCopy")
         yield* Effect.promise(async () => {
           await page.getByText("Values sealed (rewrite unfinished)").waitFor()
           await page.getByText("the files of n1 may still hold plaintext").waitFor()
@@ -185,7 +185,7 @@ describe("sealog ui", () => {
         await page.getByText("Key names sealed ✓").waitFor()
         await page.getByRole("button", { name: "Encrypt everything…" }).waitFor({ state: "hidden" })
       })
-      assert.isTrue(EncryptionAudit.isClean(yield* client.clusterAudit))
+      assert.isTrue(EncryptionAudit.isClean(yield* client.call("ClusterAudit")))
     }).pipe(Effect.scoped)
   )
 

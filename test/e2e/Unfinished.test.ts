@@ -55,7 +55,7 @@ it.live(
       assert.deepStrictEqual(yield* missingSteps(first), ["cutover"])
       yield* run("encryption", "enable-raft-envelope")
       assert.deepStrictEqual(yield* missingSteps(first), ["rewrite"])
-      yield* (yield* PlainClient.connect(Endpoint.parse(first.listen)!)).rewrite
+      yield* (yield* PlainClient.connect(Endpoint.parse(first.listen)!)).call("RewriteByCopy")
       assert.include(yield* missingSteps(first), "scrub")
       yield* run("encryption", "enable", "--yes")
       assert.deepStrictEqual(yield* missingSteps(first), [])

@@ -131,7 +131,7 @@ describe("sealog upgrade finish", () => {
         const added = yield* Process.sealog("member", "add", `${nodeName}=${peer}`, ...at)
         assert.strictEqual(added.code, 0, added.stderr)
         yield* writers.wroteOnce(client)
-        assert.strictEqual((yield* client.status).level, Level.newest)
+        assert.strictEqual((yield* client.call("AdminStatus")).level, Level.newest)
       })
   )
 })

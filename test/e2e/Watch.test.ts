@@ -86,7 +86,7 @@ describe("a watch on a cluster", () => {
         )
         yield* write(30)
         const admin = yield* PlainClient.connect(names.map(cluster.endpointOf))
-        yield* admin.enableStorageEnvelope
+        yield* admin.call("EnableStorageEnvelope")
         const leader = yield* cluster.leader
         yield* cluster.kill(leader)
         yield* write(150)
@@ -94,7 +94,7 @@ describe("a watch on a cluster", () => {
         // The restarted node may still be installing its snapshot.
         const cutOver = Cluster.until(
           "cutover",
-          Effect.map(Effect.option(admin.enableRaftEnvelope), Option.getOrUndefined)
+          Effect.map(Effect.option(admin.call("EnableRaftEnvelope")), Option.getOrUndefined)
         )
         yield* Effect.all([cutOver, write(60)], { concurrency: 2 })
         yield* writer.put(bytes(lastKey), bytes(""))

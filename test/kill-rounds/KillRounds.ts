@@ -68,12 +68,12 @@ type Node = Effect.Success<ReturnType<typeof NodeProcess.serve>>
 type Client = PlainClient.Client
 
 const enableStorage = (life: Life, client: Client) =>
-  Effect.map(client.enableStorageEnvelope, ({ index }) => {
+  Effect.map(client.call("EnableStorageEnvelope"), ({ index }) => {
     life.storageIndex = index
   })
 
 const cutOver = (life: Life, client: Client) =>
-  Effect.map(client.enableRaftEnvelope, ({ cutoverIndex }) => {
+  Effect.map(client.call("EnableRaftEnvelope"), ({ cutoverIndex }) => {
     life.cutoverIndex = cutoverIndex
   })
 
@@ -84,7 +84,7 @@ const judge = Effect.fnUntraced(function* (life: Life, node: Node, client: Clien
   tally.lost += lost
   tally.wrong += wrong
   tally.examples.push(...examples)
-  const status = yield* client.encryptionStatus
+  const status = yield* client.call("EncryptionStatus")
   const changes = [
     ["storage envelope", life.storageIndex, status.storageEnvelopeIndex],
     ["cutover", life.cutoverIndex, status.cutoverIndex]

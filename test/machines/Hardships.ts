@@ -19,7 +19,7 @@ const awaitReachable = ({ cluster, operator }: Stage, nodeName: string, address:
     Effect.gen(function* () {
       const leader = yield* cluster.leader
       if (leader === nodeName) return undefined
-      const members = yield* operator.members
+      const members = yield* operator.call("MemberList")
       const member = members.find((candidate) => candidate.nodeName === nodeName)
       const status = yield* Cluster.statusAt(cluster.endpointOf(nodeName))
       const { commitIndex } = yield* Cluster.statusAt(cluster.endpointOf(leader))
@@ -69,7 +69,10 @@ const removeOne = Effect.fnUntraced(function* (stage: Stage, nodeName: string) {
   yield* Scenes.votes(stage, nodeName)
   yield* say(`${nodeName} was invited, and votes`)
   yield* ledger.more(writesPerScene)
-  yield* Cluster.until("removal", Effect.as(operator.removeMember(NodeName.make(nodeName)), true))
+  yield* Cluster.until(
+    "removal",
+    Effect.as(operator.call("MemberRemove", { nodeName: NodeName.make(nodeName) }), true)
+  )
   yield* newcomer.said(/it is not a member, or was removed/)
   yield* ledger.more(writesPerScene)
   const { unready } = yield* Cluster.statusAt(cluster.endpointOf(nodeName))

@@ -90,10 +90,12 @@ const scenario = Effect.fnUntraced(function* (
     Healing.within("a value of phase 0 is not found in every state")
   )
   yield* operator
-    .order((client) => client.enableStorageEnvelope)
+    .order((client) => client.call("EnableStorageEnvelope"))
     .pipe(Healing.within("no answer to the storage envelope"))
   // From here on, a node that installs a snapshot has sealed the older values, and the others have not.
-  yield* operator.order((client) => client.rewrite).pipe(Healing.within("no answer to the rewrite"))
+  yield* operator
+    .order((client) => client.call("RewriteByCopy"))
+    .pipe(Healing.within("no answer to the rewrite"))
   canaries.time = "phase 1"
   const cutover = yield* cutOver(plan, { nodes, operator, failpoints }, stage)
   canaries.time = "after the cutover"
@@ -176,7 +178,7 @@ const cutOver = Effect.fnUntraced(function* (
   const { failpoints, nodes, operator } = cluster
   yield* Failpoints.arm(failpoints, plan.step)
   const cutoverFiber = yield* Effect.forkChild(
-    operator.order((client) => client.enableRaftEnvelope)
+    operator.order((client) => client.call("EnableRaftEnvelope"))
   )
   const heldNode = yield* Effect.timeoutOption(
     Failpoints.reached(failpoints, plan.step, nodes),
@@ -230,10 +232,10 @@ const viewsOf = (nodes: Nodes, operator: Operator, planted: PlantedCutoverLie | 
       const { call } = operator.way
       const withDeadline = Healing.within(`${nodeName} does not report its cutover`)
       const secondAnswer = yield* withDeadline(
-        answered(call((client) => client.enableRaftEnvelope, endpoint))
+        answered(call((client) => client.call("EnableRaftEnvelope"), endpoint))
       )
       const status = yield* withDeadline(
-        answered(call((client) => client.encryptionStatus, endpoint))
+        answered(call((client) => client.call("EncryptionStatus"), endpoint))
       )
       const lie = planted === "other-index" && at === 0 ? 1 : 0
       const view: Findings.View = {
@@ -247,7 +249,7 @@ const viewsOf = (nodes: Nodes, operator: Operator, planted: PlantedCutoverLie | 
 /** Returns the id of the key that encrypts the entries after the marker. No episode rotates it. */
 const raftKeyOf = ({ way }: Operator) => {
   const active = way
-    .call((client) => client.encryptionStatus)
+    .call((client) => client.call("EncryptionStatus"))
     .pipe(
       Effect.map(({ keys }) => keys.find(({ isActive, purpose }) => isActive && purpose === "raft"))
     )

@@ -32,7 +32,7 @@ const startNode = Effect.gen(function* () {
   yield* nodes.start(yield* nodes.place("n1"), [])
   yield* nodes.ready("n1")
   const operator = yield* Operator.make(nodes, numbers)
-  yield* operator.order((client) => client.enableStorageEnvelope)
+  yield* operator.order((client) => client.call("EnableStorageEnvelope"))
   return { failpoints, nodes, operator }
 })
 
@@ -53,7 +53,7 @@ describe("a node with failpoints", () => {
         const { failpoints, nodes, operator } = yield* startNode
         yield* Effect.forEach(Failpoint.steps, (step) => Failpoints.arm(failpoints, step))
         const cutoverFiber = yield* Effect.forkChild(
-          operator.order((client) => client.enableRaftEnvelope)
+          operator.order((client) => client.call("EnableRaftEnvelope"))
         )
         for (const [at, step] of Failpoint.steps.entries()) {
           assert.strictEqual(yield* Failpoints.reached(failpoints, step, nodes), "n1")
@@ -67,7 +67,7 @@ describe("a node with failpoints", () => {
   it.live("completes a cutover without pausing if no failpoint is set", () =>
     Effect.gen(function* () {
       const { failpoints, operator } = yield* startNode
-      assert.isDefined(yield* operator.order((client) => client.enableRaftEnvelope))
+      assert.isDefined(yield* operator.order((client) => client.call("EnableRaftEnvelope")))
       assert.deepStrictEqual(yield* reachedSteps(failpoints), [])
     })
   )

@@ -134,15 +134,17 @@ export class Faults {
       case "clients":
         return this.disturbClientLinks(fault, target)
       case "transfer":
-        return operator.way.call((client) => client.transferLeadership(target as Place["nodeName"]))
+        return operator.way.call((client) =>
+          client.call("LeaderTransfer", { nodeName: target as Place["nodeName"] })
+        )
       case "join":
         return this.joinNode(target, fault)
       case "replace":
         return this.replaceMember(target as Place["nodeName"], fault)
       case "encrypt":
         return Effect.andThen(
-          operator.order((client) => client.enableStorageEnvelope),
-          operator.order((client) => client.enableRaftEnvelope)
+          operator.order((client) => client.call("EnableStorageEnvelope")),
+          operator.order((client) => client.call("EnableRaftEnvelope"))
         ).pipe(Effect.timeout(8_000))
     }
   }
@@ -229,14 +231,15 @@ export class Faults {
       )
       const isAlreadyMember = ({ _tag }: { readonly _tag: string }) => _tag === "MemberNameTaken"
       yield* operator.order(
-        (to) => to.addMember({ nodeName, address, learner: true }),
+        (to) =>
+          to.call("MemberAdd", { nodeName, address: Endpoint.format(address), learner: true }),
         isAlreadyMember
       )
       yield* nodes.ready(nodeName)
       say(`${nodeName} is a learner`)
       this.busy.delete(nodeName)
       const isVoter = ({ _tag }: { readonly _tag: string }) => _tag === "NotALearner"
-      yield* operator.order((to) => to.promoteMember(nodeName), isVoter)
+      yield* operator.order((to) => to.call("MemberPromote", { nodeName }), isVoter)
       say(`${nodeName} is a voter`)
       return nodeName
     })

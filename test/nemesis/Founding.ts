@@ -38,6 +38,6 @@ export const founded = Effect.fnUntraced(function* (options: Options) {
   yield* Operator.until(Effect.map(operator.leader, (name) => name !== undefined))
   // Two episodes in three finish the upgrade, which enables TLS between members and watches.
   const isUpgraded = seed % 3 !== 0
-  if (isUpgraded) yield* operator.order((client) => client.finishUpgrade)
+  if (isUpgraded) yield* operator.order((client) => client.call("UpgradeToNewest"))
   return { nodes, places, operator, isUpgraded }
 })

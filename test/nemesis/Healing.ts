@@ -93,7 +93,7 @@ const completeRemoval = (nodes: Nodes, operator: Operator, name: NodeName) =>
 /** Kills the nodes that did not become members in time. */
 const dismissNonMembers = Effect.fnUntraced(function* (nodes: Nodes, operator: Operator) {
   const leader = yield* awaitLeader(operator)
-  const rows = yield* operator.way.call(({ members }) => members, nodes.endpointOf(leader))
+  const rows = yield* operator.way.call(({ call }) => call("MemberList"), nodes.endpointOf(leader))
   const members = new Set<string>(rows.map(({ nodeName }) => nodeName))
   for (const name of nodes.names().filter((name) => !members.has(name))) {
     yield* nodes.dismiss(name)

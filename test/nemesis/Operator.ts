@@ -22,7 +22,7 @@ export const make = Effect.fnUntraced(function* (nodes: Nodes, numbers: SeededNu
 
   const statusOf = (nodeName: string) =>
     way
-      .call(({ status }) => status, nodes.endpointOf(nodeName))
+      .call(({ call }) => call("AdminStatus"), nodes.endpointOf(nodeName))
       .pipe(Effect.timeout(answerMillisMax), Effect.option)
 
   /** The statuses of the nodes that answer. */
@@ -55,7 +55,7 @@ export const make = Effect.fnUntraced(function* (nodes: Nodes, numbers: SeededNu
     /** Retries until the leader confirms that the node is not a member. */
     removed: (nodeName: NodeName) =>
       order(
-        (client) => client.removeMember(nodeName),
+        (client) => client.call("MemberRemove", { nodeName }),
         ({ _tag }) => _tag === "MemberUnknown"
       )
   }

@@ -26,7 +26,10 @@ it.live.each([
 ] as const)("a new node with a KEK %s", ([, launch, phase]) =>
   Effect.gen(function* () {
     const { endpoint } = yield* NodeProcess.serve({ ...(yield* fresh), launch })
-    assert.strictEqual((yield* (yield* PlainClient.connect(endpoint)).status).phase, phase)
+    assert.strictEqual(
+      (yield* (yield* PlainClient.connect(endpoint)).call("AdminStatus")).phase,
+      phase
+    )
   })
 )
 

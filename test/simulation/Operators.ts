@@ -121,7 +121,7 @@ export class Operators {
         const name = world.pick([...world.nameOf.values()])!
         yield* Effect.gen({ self: this }, function* () {
           const client = yield* world.rpc.connect([name])
-          const { phase } = yield* client.encryptionStatus
+          const { phase } = yield* client.call("EncryptionStatus")
           if (phase > 0) yield* changesKek ? this.changeKek(client) : this.retireKey(client)
         }).pipe(Effect.scoped, Effect.timeoutOption(procedureMillisMax), Effect.ignore)
       }
@@ -131,11 +131,12 @@ export class Operators {
   private retireKey(client: Client): Effect.Effect<void, unknown> {
     const { findings } = this.world
     return Effect.gen(function* () {
-      const { keys, rewrite } = yield* client.encryptionStatus
+      const { keys, rewrite } = yield* client.call("EncryptionStatus")
       if (rewrite !== undefined) findings.reach("rewriteBegun")
       if (rewrite?.endedIndex) findings.reach("rewritten")
       const old = keys.find(({ isActive, purpose }) => purpose === "storage" && !isActive)
-      const keyId = old?.id ?? (yield* client.rotateDek({ purpose: "storage" })).replacedKeyId
+      const keyId =
+        old?.id ?? (yield* client.call("RotateDek", { purpose: "storage" })).replacedKeyId
       yield* RetireDek.run(client, { keyId }, () => Effect.void)
       findings.reach("retired")
     })
@@ -145,7 +146,7 @@ export class Operators {
     const { world } = this
     const [value] = Keks.values
     // A node that has not joined yet gets the new KEK too. A removed node keeps the old KEK.
-    const install = Effect.map(client.members, (members) => {
+    const install = Effect.map(client.call("MemberList"), (members) => {
       for (const name of world.names) {
         const isMember = members.some(({ nodeName }) => nodeName === name)
         if (isMember || world.network.idOf(name) === undefined)

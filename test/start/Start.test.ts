@@ -109,7 +109,9 @@ describe("npm start", () => {
         const endpoints = [0, 1, 2].map((at) => ({ host: "127.0.0.1", port: port + at }))
         const client = yield* PlainClient.connect(endpoints)
         const leading = yield* answered(
-          Effect.map(client.members, (members) => members.find(({ isLeader }) => isLeader))
+          Effect.map(client.call("MemberList"), (members) =>
+            members.find(({ isLeader }) => isLeader)
+          )
         )
         const follower = endpoints.find((_, at) => at + 1 !== leading.id)!
         const followerClient = yield* PlainClient.connect(follower)

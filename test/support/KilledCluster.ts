@@ -11,7 +11,7 @@ export const make = Effect.gen(function* () {
   const directory = yield* TemporaryDirectory.make("killed-cluster")
   const cluster = yield* Cluster.start({ directory, names })
   const admin = yield* PlainClient.connect(names.map(cluster.endpointOf))
-  yield* admin.finishUpgrade
+  yield* admin.call("UpgradeToNewest")
   let kills = 0
   const killing = Effect.gen(function* () {
     const leader = yield* cluster.leader

@@ -1,8 +1,9 @@
 /** Made-up states for the page of `sealog ui`. The default is a healthy cluster of three. */
 import * as Effect from "effect/Effect"
 import type { ClusterView, KeyView, NodeView } from "../../src/layers/http/ClusterView.ts"
-import type { Options, Reading, Watch } from "../../src/layers/http/ClusterWatch.ts"
+import type { Reading, Watch } from "../../src/layers/http/ClusterWatch.ts"
 import * as UiState from "../../src/layers/http/UiState.ts"
+import { type Answers, answering } from "./Answering.ts"
 
 export const keyOf = (id: number, isActive = true) =>
   ({
@@ -31,7 +32,7 @@ export const readingOf = (more: Partial<ClusterView> = {}): Reading => ({
   samples: [{ atMillis: 0, writes: 1, readMillis: 1 }]
 })
 
-export const watchOf = (read: () => Reading, client: object = {}): Watch => ({
+export const watchOf = (read: () => Reading, answers: Answers = {}): Watch => ({
   read: () => Effect.sync(read),
-  act: (_, action) => action(client as Options["client"], () => Effect.void)
+  act: (_, action) => action(answering(answers), () => Effect.void)
 })

@@ -131,7 +131,7 @@ const diagnoseFailure = Effect.fnUntraced(function* (
 ): Effect.fn.Return<never, AdmissionRefused | PeerConnectionFailure> {
   // A socket error means that nothing is listening there.
   if (typeof failure.cause !== "string") return yield* failure
-  const client = Effect.flatMap(RpcClientSocket.connect(address), ({ status }) => status)
+  const client = Effect.flatMap(RpcClientSocket.connect(address), ({ call }) => call("AdminStatus"))
   const status = yield* Effect.scoped(client).pipe(RunningClock.timeout(millis), Effect.option)
   if (Option.isNone(status)) return yield* failure
   return yield* new AdmissionRefused({ by: Endpoint.format(address), reason: clientPort })

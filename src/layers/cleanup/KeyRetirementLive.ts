@@ -114,14 +114,14 @@ const make = Effect.gen(function* () {
       if (SidecarState.keyOf(sidecar.state(), keyId)?.purpose === "storage") yield* outdateCaches
       yield* remove(keyId, term)
     }),
-    beginRotation: Effect.fnUntraced(function* (previousIndex) {
+    rotationBegin: Effect.fnUntraced(function* (previousIndex) {
       const term = yield* leading
       const { level } = applied.members
       if (level < Level.fullRotation) return yield* new CapabilityCheckFailed({ nodes: [], level })
       yield* record({ _tag: "BeginRotation", begunIndex: previousIndex }, term)
       return { begunIndex: applied.rotation?.begunIndex ?? (0 as LogIndex) }
     }),
-    finishRotation: Effect.fnUntraced(function* (begunIndex) {
+    rotationFinish: Effect.fnUntraced(function* (begunIndex) {
       const term = yield* leading
       const isDue = begunIndex > (applied.rotation?.finishedIndex ?? begunIndex)
       if (isDue) yield* outdateCaches

@@ -128,7 +128,7 @@ const add = Command.make(
     const rights = yield* rightsOf({ role, prefixes, readPrefixes })
     const client = yield* Client.connect(options)
     const prepared = yield* GrantAccess.prepare(client, { name, rights })
-    yield* grantInto(path, prepared, (yield* client.encryptionStatus).fingerprint)
+    yield* grantInto(path, prepared, (yield* client.call("EncryptionStatus")).fingerprint)
     const { endpoints } = prepared
     const isLocal = endpoints.every((endpoint) => Endpoint.isLoopback(Endpoint.parse(endpoint)!))
     yield* Output.answer({
@@ -226,7 +226,7 @@ const listingOf = (clients: SuccessOf<"AccessList">) => {
 }
 
 const list = Client.command("list", "List the clients that have access", (client) =>
-  Listing.answer(client, Effect.map(client.accesses, listingOf))
+  Listing.answer(client, Effect.map(client.call("AccessList"), listingOf))
 )
 
 const openAgain = "a node's own account and root need no access file at its loopback address"
@@ -243,7 +243,7 @@ const remove = Command.make(
   { name, ...Client.flags },
   Effect.fnUntraced(function* ({ name, ...options }) {
     const client = yield* Client.connect(options)
-    const removal = yield* Progress.untilAnswered(client.removeAccess(name))
+    const removal = yield* Progress.untilAnswered(client.call("AccessRemove", { name }))
     const { clientCount, isClosed, leaseCount, leasedKeyCount, wasAlready } = removal
     const localAccess = isClosed === true ? staysClosed : openAgain
     const details = `${leasesOf(removal)}${clientCount === 0 ? `. It was the last client; ${localAccess}` : ""}`
@@ -267,7 +267,7 @@ const open = Client.command(
   "open",
   "Serve a node's own account and root without an access file again. First remove all clients, then run this command with --endpoint set to a node's SOCKET file",
   Effect.fnUntraced(function* (client) {
-    const { wasAlready } = yield* Progress.untilAnswered(client.openAccess)
+    const { wasAlready } = yield* Progress.untilAnswered(client.call("AccessOpen"))
     yield* Output.answer({
       json: { wasAlready },
       text: `${wasAlready ? "nothing to do" : "access control is off"}: ${openAgain}`

@@ -11,7 +11,9 @@ const transfer = Command.make(
   { name: Member.name, ...Client.flags },
   Effect.fnUntraced(function* (options) {
     const client = yield* Client.connect(options)
-    const leader = yield* Progress.untilAnswered(client.transferLeadership(options.name))
+    const leader = yield* Progress.untilAnswered(
+      client.call("LeaderTransfer", { nodeName: options.name })
+    )
     yield* Output.answer({
       json: leader,
       text: `${options.name} (member ${leader.id}) leads now`

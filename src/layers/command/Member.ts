@@ -67,10 +67,10 @@ const noteOf = ({ isConnected, isLeader }: MemberStatus): string => {
 }
 
 const listingOf = Effect.fnUntraced(function* (client: RpcClientSocket.Client) {
-  const { memberId } = yield* client.status
+  const { memberId } = yield* client.call("AdminStatus")
   // For the connected node, show the address that this client used, because that address is known to work.
   const dialledEndpoint = client.endpoint()
-  const members = (yield* client.members).map((member) =>
+  const members = (yield* client.call("MemberList")).map((member) =>
     member.id === memberId && dialledEndpoint !== undefined
       ? { ...member, endpoint: dialledEndpoint }
       : member
@@ -98,7 +98,7 @@ const add = Command.make(
     const client = yield* Client.connect(flags)
     const log = MemberProgress.look(client, (all) => MemberProgress.logOf(all, nodeName))
     const outcome = yield* client
-      .addMember({ nodeName, address, learner })
+      .call("MemberAdd", { nodeName, address: Endpoint.format(address), learner })
       .pipe(Progress.during(`${nodeName} receives the log`, log))
     const verb = outcome.wasAlready ? "was already" : "is now"
     yield* Output.answer({
@@ -116,7 +116,7 @@ const invite = Client.command(
   "invite",
   "Invite one node from another machine. Prints a --join flag; start the new node with that flag within an hour",
   Effect.fnUntraced(function* (client) {
-    const { join, validMillis } = yield* client.inviteMember
+    const { join, validMillis } = yield* client.call("MemberInvite")
     yield* Output.answer({
       json: { join, validMillis },
       text: ShellCommand.flag("--join", join)
@@ -137,7 +137,10 @@ const accept = Command.make(
   },
   Effect.fnUntraced(function* ({ id, name: nodeName, ...flags }) {
     const client = yield* Client.connect(flags)
-    const outcome = yield* client.acceptMember(nodeName, id)
+    const outcome = yield* client.call("MemberAccept", {
+      nodeName,
+      ...(id !== undefined && { id })
+    })
     const text = `this node accepts ${nodeName} (member ${outcome.id}) from now on`
     yield* Output.answer({ json: outcome, text })
   }, Effect.scoped)
@@ -152,7 +155,9 @@ const promote = Command.make(
   { name, ...Client.flags },
   Effect.fnUntraced(function* (flags) {
     const client = yield* Client.connect(flags)
-    const outcome = yield* Progress.untilAnswered(client.promoteMember(flags.name))
+    const outcome = yield* Progress.untilAnswered(
+      client.call("MemberPromote", { nodeName: flags.name })
+    )
     yield* Output.answer({
       json: outcome,
       text: `${flags.name} (member ${outcome.id}) is a voter now`
@@ -200,7 +205,7 @@ const remove = Command.make(
   Effect.fnUntraced(function* ({ isCompromised, name: nodeName, ...flags }) {
     const client = yield* Client.connect(flags)
     if (isCompromised) return yield* removeCompromised(client, nodeName)
-    const outcome = yield* Progress.untilAnswered(client.removeMember(nodeName))
+    const outcome = yield* Progress.untilAnswered(client.call("MemberRemove", { nodeName }))
     yield* Output.answer({ json: outcome, text: textOfRemoved(nodeName, outcome) })
   }, Effect.scoped)
 ).pipe(

@@ -128,7 +128,7 @@ const surveyMillisMax = 5_000
 const surveyed = Effect.fnUntraced(
   function* (connect: Connect, error: Error) {
     const client = yield* connect
-    const status = yield* client.status
+    const status = yield* client.call("AdminStatus")
     if (isAboutMembers(error)) return status.isInDatabase === true ? noMembers : undefined
     if (status.isInDatabase === true || status.unready?.reason === "RefusedByPeers")
       return status.unready?.detail

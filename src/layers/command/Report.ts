@@ -26,11 +26,11 @@ const queryNode = Effect.fnUntraced(function* (options: Client.ConnectionFlags) 
   const orError = <A, E>(answer: Effect.Effect<A, E>) =>
     Effect.catch(answer, (failure) => Effect.succeed(Failure.jsonOf(failure)))
   return yield* Effect.all({
-    status: orError(client.status),
-    others: orError(client.statusSurvey),
-    members: orError(client.members),
-    encryption: orError(client.encryptionSurvey),
-    node: orError(client.nodeReport)
+    status: orError(client.call("AdminStatus")),
+    others: orError(client.call("StatusSurvey")),
+    members: orError(client.call("MemberList")),
+    encryption: orError(client.call("EncryptionSurvey")),
+    node: orError(client.call("NodeReport"))
   })
 })
 

@@ -24,6 +24,7 @@ import * as Limits from "../../domain/Limits.ts"
 import * as Level from "../../domain/level/Level.ts"
 import * as JoinSecret from "../../domain/peer/JoinSecret.ts"
 import * as NodeKey from "../../domain/peer/NodeKey.ts"
+import type * as Calls from "../client/Calls.ts"
 import * as OptionArguments from "../decorators/OptionArguments.ts"
 import * as Procedure from "../procedures/Procedure.ts"
 import { type Client, untilKnown } from "../procedures/ProcedureClient.ts"
@@ -55,7 +56,7 @@ export type Failure =
   | ClientNameInvalid
   | GrantInvalid
   | NoClientAddress
-  | Effect.Error<Client["members"] | ReturnType<Client["addAccess"]>>
+  | Calls.Failure<"AccessAdd" | "AccessAddSeveral" | "MemberList">
 
 /** What a client may do. */
 export interface ClientRights {
@@ -79,7 +80,7 @@ export interface Changed {
 export type ChangeFailure =
   | ClientNameInvalid
   | GrantInvalid
-  | Effect.Error<Client["status"] | ReturnType<Client["changeAccess"]>>
+  | Calls.Failure<"AccessChange" | "AdminStatus">
 
 /** The result of `revokeAccess`. */
 export interface Revoked {
@@ -94,7 +95,7 @@ export interface Revoked {
 }
 
 /** The errors of `revokeAccess`. It is safe to run the procedure again. */
-export type RevokeFailure = ClientNameInvalid | Effect.Error<ReturnType<Client["removeAccess"]>>
+export type RevokeFailure = ClientNameInvalid | Calls.Failure<"AccessRemove">
 
 interface Request {
   readonly name: string
@@ -107,8 +108,8 @@ interface Request {
  * address that `client` has, and waits for a takeover.
  */
 const routeOf = Effect.fnUntraced(function* (client: Client) {
-  const members = yield* client.members
-  const { isInDatabase = false } = yield* client.status
+  const members = yield* client.call("MemberList")
+  const { isInDatabase = false } = yield* client.call("AdminStatus")
   const standbys = isInDatabase ? client.addresses : []
   const known = [...members.map(({ endpoint }) => endpoint), client.endpoint(), ...standbys]
   const [first, ...others] = new Set(known.filter((endpoint) => endpoint !== undefined))
@@ -120,7 +121,7 @@ const routeOf = Effect.fnUntraced(function* (client: Client) {
 /** A node of release 2.0.0 does not know the request, so it cannot say what to do. */
 const requireLevel = Effect.fnUntraced(function* (client: Client) {
   const hasLevel = Effect.map(
-    untilKnown(client, client.status),
+    untilKnown(client, client.call("AdminStatus")),
     ({ level }) => level >= Level.severalPrefixes
   )
   if (yield* hasLevel) return
@@ -133,7 +134,7 @@ const requireLevel = Effect.fnUntraced(function* (client: Client) {
  * Every attempt sends the same request, so a retry after a lost answer does nothing twice. A refused retry
  * leaves the outcome unknown: the first grant denies an anonymous caller, and a change can demote its caller.
  */
-const send = <A, E extends Effect.Error<ReturnType<Client["addAccess"]>>>(
+const send = <A, E extends Calls.Failure<"AccessAdd">>(
   client: Client,
   request: Effect.Effect<A, E>
 ): Effect.Effect<A, E> =>
@@ -150,7 +151,7 @@ const send = <A, E extends Effect.Error<ReturnType<Client["addAccess"]>>>(
 
 /** Replaces a client's rights, and returns the earlier rights. */
 export const replace = (client: Client, { name, rights }: Request) =>
-  Effect.andThen(requireLevel(client), send(client, client.changeAccess(name, rights)))
+  Effect.andThen(requireLevel(client), send(client, client.call("AccessChange", { name, rights })))
 
 /** Generates a client's key. Nothing is granted until `commit` runs, which returns the fingerprint. */
 export const prepare = Effect.fnUntraced(function* (client: Client, { name, rights }: Request) {
@@ -160,7 +161,14 @@ export const prepare = Effect.fnUntraced(function* (client: Client, { name, righ
   return {
     endpoints: route.endpoints,
     commit: Effect.map(
-      send(client, client.addAccess({ ...rights, name, pin: NodeKey.pinOf(key) })),
+      send(
+        client,
+        client.call(rights.otherPrefixes ? "AccessAddSeveral" : "AccessAdd", {
+          ...rights,
+          name,
+          pin: NodeKey.pinOf(key)
+        })
+      ),
       ({ fingerprint }) => fingerprint
     ),
     fileFor: (fingerprint: Pin): Redacted.Redacted<string> =>
@@ -254,7 +262,7 @@ export const revoke = (
   Procedure.make<Revoked, never, RevokeFailure, never>(
     Effect.fnUntraced(function* () {
       if (!isName(name)) return yield* new ClientNameInvalid()
-      const removal = yield* untilKnown(client, client.removeAccess(name))
+      const removal = yield* untilKnown(client, client.call("AccessRemove", { name }))
       const { clientCount, leaseCount = 0, leasedKeyCount = 0, wasAlready } = removal
       return { wasAlready, clientCount, leaseCount, leasedKeyCount }
     })

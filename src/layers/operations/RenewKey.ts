@@ -12,9 +12,9 @@ import { type Client, untilKnown } from "../procedures/ProcedureClient.ts"
 export type Result = { readonly fingerprint: string; readonly clients: ReadonlyArray<string> }
 
 export const run = Effect.fnUntraced(function* (client: Client) {
-  const { keyId } = yield* client.rotateDek({ purpose: "storage" })
-  const fingerprint = yield* untilKnown(client, client.renewClusterKey(keyId))
-  const clients = (yield* client.accesses).map(({ name }) => name)
+  const { keyId } = yield* client.call("RotateDek", { purpose: "storage" })
+  const { fingerprint } = yield* untilKnown(client, client.call("AccessRenewKey", { keyId }))
+  const clients = (yield* client.call("AccessList")).map(({ name }) => name)
   const result: Result = { fingerprint, clients }
   return result
 })

@@ -142,7 +142,7 @@ const begin = Effect.fnUntraced(function* (client: Client, { rotation }: Encrypt
 /** The request names the old key, so it is safe to repeat. A concurrent run may have retired that key. */
 const replace = (client: Client, purpose: KeyPurpose, replaces: KeyId) =>
   Idempotent.ask(
-    client.rotateDek({ purpose, replaces }),
+    client.call("RotateDek", { purpose, replaces }),
     client,
     (failure) => failure._tag === "RotationOutcomeUnknown" || FailureMeaning.isTemporary(failure)
   ).pipe(Effect.catchTag("DekUnknown", () => Effect.void))

@@ -42,11 +42,11 @@ export const download = Effect.fnUntraced(function* <E>(
   const reader = new SnapshotFileReader()
   const progress = yield* ProgressMeter.count(
     { unit: "bytes", totalIs: "at most" },
-    Effect.map(client.status, ({ stateBytes }) => stateBytes)
+    Effect.map(client.call("AdminStatus"), ({ stateBytes }) => stateBytes)
   )
   let head: Head | undefined
   let bytes = 0
-  yield* client.saveSnapshot((piece) =>
+  yield* client.snapshotSave((piece) =>
     Effect.gen(function* () {
       if (head === undefined) {
         reader.push(piece)

@@ -18,7 +18,7 @@ const supportOf = ({ newestLevel = Level.automatic }: NodeStatus): number => new
  * returns the warning before the raise, if that is due. The leader names a silent member when it raises.
  */
 export const check = Effect.fnUntraced(function* (client: Client) {
-  const own = yield* untilKnown(client, client.status)
+  const own = yield* untilKnown(client, client.call("AdminStatus"))
   if (own.level >= Level.newest) return []
   // An earlier release drops what the others say about their support.
   const statuses =
@@ -45,7 +45,7 @@ export const check = Effect.fnUntraced(function* (client: Client) {
 
 /** Run {@link check} first. */
 export const raise = Effect.fnUntraced(function* (client: Client) {
-  if ((yield* untilKnown(client, client.status)).level >= Level.newest) return
-  const { level } = yield* afterKeyChanges(client, client.finishUpgrade)
+  if ((yield* untilKnown(client, client.call("AdminStatus"))).level >= Level.newest) return
+  const { level } = yield* afterKeyChanges(client, client.call("UpgradeToNewest"))
   if (level < Level.newest) return yield* new CapabilityCheckFailed({ nodes: [], level })
 })

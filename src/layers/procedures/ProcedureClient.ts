@@ -48,7 +48,10 @@ export const afterKeyChanges: typeof untilKnown = (client, request) =>
 
 /** Returns the status of the connected node, and then those of the other members that answer. */
 export const allStatuses = (client: Client) =>
-  Effect.zipWith(client.status, client.statusSurvey, (own, others) => [own, ...others])
+  Effect.zipWith(client.call("AdminStatus"), client.call("StatusSurvey"), (own, others) => [
+    own,
+    ...others
+  ])
 
 /** Returns the connected node's encryption status, once that node has caught up with the leader. */
 export const latestEncryptionStatus = (client: Client) =>
@@ -58,7 +61,7 @@ export const latestEncryptionStatus = (client: Client) =>
       const patience = { [patienceHeader]: `${client.deadlineMillis ?? Number.POSITIVE_INFINITY}` }
       if (!(yield* RpcClient.withHeaders(client.call("CatchUp"), patience)).isConfirmed)
         return yield* new NotLeader({ leader: undefined })
-      return yield* client.encryptionStatus
+      return yield* client.call("EncryptionStatus")
     })
   )
 
@@ -67,7 +70,7 @@ export const latestEncryptionStatus = (client: Client) =>
  * the members that hold it back.
  */
 export const untilLevel = Effect.fnUntraced(function* (client: Client, level: number) {
-  const { level: current } = yield* untilKnown(client, client.status)
+  const { level: current } = yield* untilKnown(client, client.call("AdminStatus"))
   if (current < level) yield* untilKnown(client, client.call("UpgradeFinish"))
 })
 

@@ -70,7 +70,7 @@ export const isOrdered = (rewrite: RewriteStatus | undefined): rewrite is Rewrit
 
 /** Whether the store has yet to get its rewrite. A member that lags behind may not know that it has one. */
 export const isMissing = Effect.fnUntraced(function* (client: Client) {
-  const own = yield* untilKnown(client, client.encryptionStatus)
+  const own = yield* untilKnown(client, client.call("EncryptionStatus"))
   return !isOrdered(own.rewrite) && !isOrdered((yield* latestEncryptionStatus(client)).rewrite)
 })
 
@@ -80,7 +80,7 @@ export const earlierResultOf = (rewrite: RewriteStatus): Result =>
 
 /** Proposes the entry, and waits until the connected node has applied it, or a newer one. */
 export const order = Effect.fnUntraced(function* (client: Client) {
-  const start = yield* afterKeyChanges(client, client.rewrite)
+  const start = yield* afterKeyChanges(client, client.call("RewriteByCopy"))
   return resultOf({ ...start, ...(yield* statusSince(client, start.index)) }, false)
 })
 
@@ -104,7 +104,7 @@ export const resultAfter = (result: Result, { members }: ClusterAudit): Result =
 
 /** Fails if a member reports damage. A silent member is left to the scrub and the audit. */
 export const requireUndamaged = Effect.fnUntraced(function* (client: Client) {
-  const nodeNames = (yield* untilKnown(client, client.encryptionSurvey))
+  const nodeNames = (yield* untilKnown(client, client.call("EncryptionSurvey")))
     .filter(({ status }) => status?.rewrite?.isDamaged === true)
     .map(({ nodeName }) => nodeName)
   if (nodeNames.length > 0) return yield* new RewriteIncomplete({ nodeNames })
@@ -118,7 +118,7 @@ export function withProgress<A, E>(
 ): Effect.Effect<A, E> {
   const look = Effect.gen(function* () {
     yield* Effect.sleep(pollMillis)
-    for (const node of yield* Effect.orElseSucceed(client.encryptionSurvey, () => [])) {
+    for (const node of yield* Effect.orElseSucceed(client.call("EncryptionSurvey"), () => [])) {
       const status = node.status?.rewrite
       if (status?.endedIndex === 0 && status.seenCount > 0)
         yield* report({ _tag: "RewriteProgress", nodeName: node.nodeName, status })
@@ -181,7 +181,7 @@ export const check = Effect.fnUntraced(function* (
 
 /** Plaintext grows, so it is measured. Members that have copied for `resumed` need no more room. */
 const requireRoom = Effect.fnUntraced(function* (client: Client, resumed?: RewriteStatus) {
-  const open = (yield* untilKnown(client, client.encryptionSurvey))
+  const open = (yield* untilKnown(client, client.call("EncryptionSurvey")))
     .filter(({ status }) => resumed === undefined || status?.rewrite?.endedIndex === 0)
     .map(({ nodeName }) => nodeName)
   if (open.length === 0) return
@@ -191,7 +191,7 @@ const requireRoom = Effect.fnUntraced(function* (client: Client, resumed?: Rewri
 })
 
 function statusSince(client: Client, begunIndex: LogIndex) {
-  const read = Effect.flatMap(client.encryptionStatus, ({ rewrite }) =>
+  const read = Effect.flatMap(client.call("EncryptionStatus"), ({ rewrite }) =>
     rewrite !== undefined && rewrite.begunIndex >= begunIndex
       ? Effect.succeed(rewrite)
       : Effect.fail(new RewriteNotSeen({ begunIndex }))

@@ -156,7 +156,7 @@ const scrubMember = Effect.fnUntraced(function* (
   const startedAt = yield* Clock.currentTimeMillis
   const outcome = yield* ScrubWait.run(
     client,
-    client.scrubMember(memberId, again, through),
+    client.call("ScrubMember", { memberId, again, ...(through !== undefined && { through }) }),
     report,
     { awaitsAnswer, nodeName }
   )
@@ -171,4 +171,10 @@ export const fetchPlan = (
   client: Client,
   { again, awaitsAnswer, through }: Options,
   report: Report<Event>
-) => ScrubWait.run(client, client.scrubPlan(again, through), report, { awaitsAnswer })
+) =>
+  ScrubWait.run(
+    client,
+    client.call("ScrubPlan", { again, ...(through !== undefined && { through }) }),
+    report,
+    { awaitsAnswer }
+  )

@@ -53,7 +53,7 @@ export type OverQuota = {
 
 /** Measures all members at once. */
 export const measure = Effect.fnUntraced(function* (client: Client) {
-  const nodes = yield* untilKnown(client, client.encryptionSurvey)
+  const nodes = yield* untilKnown(client, client.call("EncryptionSurvey"))
   const answers = yield* Effect.forEach(nodes, (node) => ask(client, node), {
     concurrency: "unbounded"
   })
@@ -149,8 +149,8 @@ export const overQuotaOf = Effect.fnUntraced(function* (client: Client, { quotas
   if (quotas.size === 0) return []
   const statuses = yield* Effect.all(
     [
-      Effect.map(untilKnown(client, client.status), (own) => [own]),
-      untilKnown(client, client.statusSurvey)
+      Effect.map(untilKnown(client, client.call("AdminStatus")), (own) => [own]),
+      untilKnown(client, client.call("StatusSurvey"))
     ].map(Effect.orElseSucceed(() => []))
   )
   return [...quotas].flatMap(([nodeName, bytesMax]): ReadonlyArray<OverQuota> => {

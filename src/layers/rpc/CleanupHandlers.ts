@@ -39,9 +39,9 @@ export const layer = CleanupApi.toLayer(
       RetireDek: ({ keyId, ...options }, request) =>
         serve(request, retirement.retire(keyId, options)),
       RotationBegin: ({ previousIndex }, request) =>
-        serve(request, retirement.beginRotation(previousIndex)),
+        serve(request, retirement.rotationBegin(previousIndex)),
       RotationFinish: ({ begunIndex }, request) =>
-        serve(request, retirement.finishRotation(begunIndex)),
+        serve(request, retirement.rotationFinish(begunIndex)),
       ClusterAudit: (_, request) => serve(request, untilStopped(auditSurvey.read)),
 
       PurgeBegin: ({ dueMillis, graceMillis }, request) =>

@@ -34,7 +34,7 @@ export const layer = MemberApi.toLayer(
   Effect.gen(function* () {
     const admin = yield* ClusterAdmin
     const config = yield* NodeConfig
-    const { expireForMember, ownMillis } = yield* KeyExpiry
+    const { memberExpire, ownMillis } = yield* KeyExpiry
     const space = yield* FreeSpace
     const { counters } = yield* Telemetry
     const node = yield* NodeStatus
@@ -68,7 +68,7 @@ export const layer = MemberApi.toLayer(
     return MemberApi.of({
       MemberList: () => Effect.sync(() => admin.members().map(answerOf)),
       MemberClock: (_, request) => serve(request, Effect.sync(ownMillis)),
-      MemberExpire: ({ keys }, request) => serve(request, expireForMember(keys)),
+      MemberExpire: ({ keys }, request) => serve(request, memberExpire(keys)),
       MemberRoom: (_, request) =>
         serve(
           request,

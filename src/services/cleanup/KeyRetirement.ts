@@ -39,7 +39,7 @@ export class KeyRetirement extends Context.Service<
      */
     readonly retire: (keyId: KeyId, options?: RetireOptions) => Effect.Effect<void, RetireFailure>
     /** Begins a full rotation, unless another one has followed `previousIndex`. Returns the latest one. */
-    readonly beginRotation: (
+    readonly rotationBegin: (
       previousIndex: LogIndex
     ) => Effect.Effect<
       SuccessOf<"RotationBegin">,
@@ -49,7 +49,7 @@ export class KeyRetirement extends Context.Service<
      * Retires the old keys of a full rotation, except those of fingerprints that are in use, and records its
      * end. As with `retire`, only `KeyRetirementFront` checks that these keys encrypt nothing.
      */
-    readonly finishRotation: (
+    readonly rotationFinish: (
       begunIndex: LogIndex
     ) => Effect.Effect<SuccessOf<"RotationFinish">, Exclude<RetireFailure, DekUnknown>>
   }

@@ -32,6 +32,7 @@ import * as UiEncryption from "../../../src/layers/http/UiEncryption.ts"
 import * as EncryptEverything from "../../../src/layers/procedures/EncryptEverything.ts"
 import * as EncryptionAudit from "../../../src/layers/procedures/EncryptionAudit.ts"
 import { Telemetry } from "../../../src/services/telemetry/Telemetry.ts"
+import { type Answers, answering } from "../../support/Answering.ts"
 import * as CommandInProcess from "../../support/CommandInProcess.ts"
 import { LogLines } from "../../support/LogLines.ts"
 import { temporaryDirectory } from "../../support/ProcessSealog.ts"
@@ -106,24 +107,24 @@ describe("while a member reports RestartUnsafe", () => {
         yield* sealog("kv put a plaintext")
         for (const step of ["enable-storage-envelope", "enable-raft-envelope"])
           yield* sealog("encryption", step)
-        const scrubPlan = (again: boolean) =>
-          Effect.map(client.scrubPlan(again), (plan) => ({
-            ...plan,
-            members: plan.members.map((member) => ({ ...member, isClean: !again }))
-          }))
-        const scrubMember: typeof client.scrubMember = (id, again) =>
-          again ? client.scrubMember(id, again) : Effect.succeed({ wasClean: true } as never)
-        return {
-          ...client,
-          scrubPlan,
-          scrubMember,
-          clusterAudit: Effect.tap(client.clusterAudit, raise)
+        const answers: Answers = {
+          ScrubPlan: ({ again }) =>
+            Effect.map(client.call("ScrubPlan", { again }), (plan) => ({
+              ...plan,
+              members: plan.members.map((member) => ({ ...member, isClean: !again }))
+            })),
+          ScrubMember: ({ again, memberId }) =>
+            again
+              ? client.call("ScrubMember", { memberId, again })
+              : Effect.succeed({ wasClean: true }),
+          ClusterAudit: Effect.tap(client.call("ClusterAudit"), raise)
         }
+        return answering(answers, client)
       })
       const client = yield* scrubbedEarly
       const refusal = yield* Effect.flip(runProcedure(EncryptEverything.make(client)))
       expect(refusal._tag).toBe("RestartUnsafe")
-      expect(EncryptionAudit.isClean(yield* client.clusterAudit)).toBe(false)
+      expect(EncryptionAudit.isClean(yield* client.call("ClusterAudit"))).toBe(false)
       const program = runProcedure(EncryptEverything.makeForProgram(yield* scrubbedEarly))
       expect(yield* warningsDuring(program)).toEqual([finding])
     })
@@ -135,7 +136,10 @@ describe("while a member reports RestartUnsafe", () => {
       Effect.gen(function* () {
         const { client, raise } = yield* serve
         const runs: Array<UiEncryption.Run> = []
-        const raising = { ...client, rewrite: Effect.tap(client.rewrite, raise) }
+        const raising = answering(
+          { RewriteByCopy: Effect.tap(client.call("RewriteByCopy"), raise) },
+          client
+        )
         yield* UiEncryption.run(raising, "encryption", (run) => runs.push(run))
         const { result, steps } = runs.at(-1)!
         expect(result!.notes[0]).toEqual(finding)
@@ -194,7 +198,11 @@ it.effect.each([
         nodeName: "n1",
         restartRisks: [{ reason: "kek", detail: "x" }]
       })
-      const client = { status, statusSurvey, members: Effect.succeed([]) }
+      const client = answering({
+        AdminStatus: status,
+        StatusSurvey: statusSurvey,
+        MemberList: Effect.succeed([])
+      })
       expect(RestartFindings.linesOf(yield* RestartFindings.survey(client))).toEqual([finding])
     })
 )

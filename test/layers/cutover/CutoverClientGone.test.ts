@@ -63,26 +63,26 @@ describe("a cutover ends cleanly and can be retried if its client disconnects", 
         const second = yield* connect(endpoint)
         // Fake an in-flight write. A real write would keep the engine from answering the preflight.
         if (stage.isDraining) barrier.letIn({ source: "user", term })
-        yield* Effect.forkChild(Effect.exit(first.client.enableRaftEnvelope))
+        yield* Effect.forkChild(Effect.exit(first.client.call("EnableRaftEnvelope")))
         yield* Stages.reached(stage, node)
 
         yield* first.leave
         yield* until(() => hasNoticed(node))
         assert.strictEqual(barrier.state().isClosed, stage.mayBeInLog)
         if (stage.mayBeInLog) {
-          const refused = yield* Effect.flip(second.client.enableRaftEnvelope)
+          const refused = yield* Effect.flip(second.client.call("EnableRaftEnvelope"))
           assert.strictEqual(refused._tag, "CutoverInFlight")
           assert.strictEqual((yield* Effect.flip(inNode(put("k", "v"))))._tag, "CutoverInFlight")
-          assert.isTrue((yield* second.client.encryptionStatus).isBarrierClosed)
+          assert.isTrue((yield* second.client.call("EncryptionStatus")).isBarrierClosed)
         }
         node.holds.release()
         if (stage.isDraining) barrier.settle({ count: 1, term })
         yield* barrier.opened
 
-        const { isWrapFlagSet, phase } = yield* second.client.encryptionStatus
+        const { isWrapFlagSet, phase } = yield* second.client.call("EncryptionStatus")
         assert.deepStrictEqual([phase, isWrapFlagSet], stage.mayBeInLog ? [2, true] : [1, false])
         yield* second.client.put("late", "1")
-        const retried = yield* second.client.enableRaftEnvelope
+        const retried = yield* second.client.call("EnableRaftEnvelope")
         assert.strictEqual(retried.wasAlreadyActive, stage.mayBeInLog)
         assert.deepStrictEqual(yield* inNode(Stages.markerIndexes), [retried.cutoverIndex])
         yield* second.client.put("sealed", "1")

@@ -17,6 +17,7 @@ import { EncryptionSurvey } from "../../../src/services/encryption/EncryptionSur
 import { Keystore } from "../../../src/services/encryption/Keystore.ts"
 import { SnapshotSaver } from "../../../src/services/engine/SnapshotSaver.ts"
 import { StateStore } from "../../../src/services/storage/StateStore.ts"
+import { answering } from "../../support/Answering.ts"
 import { encrypted, flip } from "../../support/FlippedRows.ts"
 import {
   elected,
@@ -198,13 +199,13 @@ describe.each([11, 12])(
             places: [{ nodeName: name, count: 1 }]
           })
           expect([...marks]).toEqual([name])
-          const client = {
-            encryptionSurvey: at(
+          const client = answering({
+            EncryptionSurvey: at(
               leader,
               EncryptionSurvey.use(({ read }) => read)
             )
-          }
-          const wait = Rewrite.requireUndamaged(client as never)
+          })
+          const wait = Rewrite.requireUndamaged(client)
           expect(yield* inTime(Effect.flip(wait))).toMatchObject({
             _tag: "RewriteIncomplete",
             nodeNames: [name]
@@ -273,13 +274,13 @@ describe("after the entry of a rewrite", () => {
       )
       expect([[...marks], cluster.engine(name).halted()]).toEqual([[name], undefined])
       expect(yield* inTime(at(name, get("a")))).toBe("A")
-      const client = {
-        encryptionSurvey: at(
+      const client = answering({
+        EncryptionSurvey: at(
           leader,
           EncryptionSurvey.use(({ read }) => read)
         )
-      }
-      expect(yield* inTime(Effect.flip(Rewrite.requireUndamaged(client as never)))).toMatchObject({
+      })
+      expect(yield* inTime(Effect.flip(Rewrite.requireUndamaged(client)))).toMatchObject({
         _tag: "RewriteIncomplete",
         nodeNames: [name]
       })

@@ -305,9 +305,7 @@ it.effect.each([
       const { cluster, holders, leader, on } = yield* setUp({ expiryKeysMax })
       yield* on(leader, Kv.put("token", "v", { ttl }))
       yield* pass(1_500)
-      yield* inTime(
-        Context.get(cluster.services(leader), KeyExpiry).expireForMember([text("token")])
-      )
+      yield* inTime(Context.get(cluster.services(leader), KeyExpiry).memberExpire([text("token")]))
       expect(holders("token")).toHaveLength(3)
     })
 )

@@ -18,6 +18,7 @@ import { Purger } from "../../../src/services/cleanup/Purger.ts"
 import { KvStore } from "../../../src/services/requests/KvStore.ts"
 import { StateStore } from "../../../src/services/storage/StateStore.ts"
 import { Telemetry } from "../../../src/services/telemetry/Telemetry.ts"
+import { answering } from "../../support/Answering.ts"
 import { founders, inTime } from "../../support/FrontedCluster.ts"
 import { text } from "../../support/NodeCalls.ts"
 import { day, pass, setUp } from "./ClockedCluster.ts"
@@ -209,12 +210,15 @@ it.effect(
   () =>
     Effect.gen(function* () {
       const times: Array<number> = []
-      const call = (_: string, { dueMillis }: { dueMillis: number }) =>
+      const begin = ({ dueMillis }: { dueMillis: number }) =>
         Effect.sync(() => ({
           backlog: { dueMillis: Math.min(dueMillis, times.push(dueMillis)), expiredCount: 7 }
         }))
-      const client = { call, deadlineMillis: 0, encryptionStatus: Effect.succeed({}) }
-      const purge = Stream.runDrain(Purge.make(client as never, {}))
+      const client = answering(
+        { PurgeBegin: begin, EncryptionStatus: Effect.succeed({}) },
+        { deadlineMillis: 0 }
+      )
+      const purge = Stream.runDrain(Purge.make(client, {}))
       const [failure] = yield* Effect.all([Effect.flip(purge), TestClock.adjust("3 minutes")], {
         concurrency: 2
       })

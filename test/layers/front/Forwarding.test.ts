@@ -82,7 +82,7 @@ describe("a node that does not lead", () => {
       assert.instanceOf(failure, ProposalTimedOut)
       assert.strictEqual(failure.timeoutMillis, 77)
       assert.strictEqual(attempts, 1, "its outcome is open")
-      assert.instanceOf(yield* Effect.flip(client.enableRaftEnvelope), DrainTimedOut)
+      assert.instanceOf(yield* Effect.flip(client.call("EnableRaftEnvelope")), DrainTimedOut)
     })
   )
 
@@ -159,7 +159,7 @@ describe("a node that does not lead", () => {
         const way = yield* proxy(at)
         let endpoint = way.endpoint
         const client = yield* PlainClient.connect(yield* serve(following(() => endpoint)))
-        const rotating = yield* Effect.forkChild(client.rotateDek({ purpose: "raft" }), {
+        const rotating = yield* Effect.forkChild(client.call("RotateDek", { purpose: "raft" }), {
           startImmediately: true
         })
         yield* Deferred.await(started)
@@ -191,7 +191,7 @@ describe("a node that does not lead", () => {
       const way = yield* proxy(at)
       let endpoint = way.endpoint
       const client = yield* PlainClient.connect(yield* serve(following(() => endpoint)))
-      const enabling = yield* Effect.forkChild(client.enableStorageEnvelope, {
+      const enabling = yield* Effect.forkChild(client.call("EnableStorageEnvelope"), {
         startImmediately: true
       })
       yield* Deferred.await(started)
@@ -213,7 +213,7 @@ describe("a node that does not lead", () => {
         )
         const client = yield* PlainClient.connect(follower)
         const request = { purpose: "raft", replaces: 9 as KeyId } as const
-        const failure = yield* Effect.flip(client.rotateDek(request))
+        const failure = yield* Effect.flip(client.call("RotateDek", request))
         assert.instanceOf(failure, RotationOutcomeUnknown)
         assert.strictEqual(failure.replaces, 9)
         assert.include(failure.message, "--replaces 9")

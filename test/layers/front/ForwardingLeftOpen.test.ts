@@ -45,7 +45,7 @@ describe("a follower whose forwarded request has an unknown outcome", () => {
           rotateDek: () => Effect.andThen(Deferred.succeed(started, undefined), Effect.never)
         })
         const rotating = yield* Effect.forkChild(
-          Effect.flip(client.rotateDek({ purpose: "raft" })),
+          Effect.flip(client.call("RotateDek", { purpose: "raft" })),
           {
             startImmediately: true
           }
@@ -76,7 +76,7 @@ describe("a follower whose forwarded request has an unknown outcome", () => {
               )
             })
         })
-        const failure = yield* Effect.flip(client.rotateDek({ purpose: "raft" }))
+        const failure = yield* Effect.flip(client.call("RotateDek", { purpose: "raft" }))
         assert.instanceOf(failure, RotationOutcomeUnknown)
         assert.strictEqual(failure.replaces, 7)
         assert.strictEqual(failure.cause, cause)
@@ -90,7 +90,7 @@ describe("a follower whose forwarded request has an unknown outcome", () => {
         beforeWrite: Effect.void,
         enableStorage: Effect.andThen(Deferred.succeed(started, undefined), Effect.never)
       })
-      const enabling = yield* Effect.forkChild(Effect.flip(client.enableStorageEnvelope), {
+      const enabling = yield* Effect.forkChild(Effect.flip(client.call("EnableStorageEnvelope")), {
         startImmediately: true
       })
       yield* Deferred.await(started)

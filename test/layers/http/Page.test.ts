@@ -40,7 +40,7 @@ describe("the web page", () => {
     "keeps the keyboard focus on a button while the data updates, and moves it to the section's heading if the button disappears",
     () =>
       Effect.gen(function* () {
-        const client = { transferLeadership: () => Effect.void }
+        const client = { LeaderTransfer: () => Effect.void }
         const { focused, page, tell } = yield* opened(state(), { client })
         yield* Effect.promise(() =>
           page.getByRole("button", { name: "Make leader…" }).last().focus()
@@ -74,8 +74,8 @@ describe("the web page", () => {
     Effect.gen(function* () {
       const answer = yield* Deferred.make<void>()
       const client = {
-        transferLeadership: () => Deferred.await(answer),
-        rotateDek: () => Effect.fail({ _tag: "TooManyDeks", message: "there are too many" })
+        LeaderTransfer: () => Deferred.await(answer),
+        RotateDek: () => Effect.fail({ _tag: "TooManyDeks", message: "there are too many" })
       }
       const { page } = yield* opened(state(), { client })
       const press = (name: string) =>
@@ -171,7 +171,7 @@ describe("the web page", () => {
 
   it.live("runs an action while six tabs are open, and claims nothing in a hidden tab", () =>
     Effect.gen(function* () {
-      const client = { rotateDek: () => Effect.succeed({ keyId: 3, replacedKeyId: 1 }) }
+      const client = { RotateDek: () => Effect.succeed({ keyId: 3, replacedKeyId: 1 }) }
       const { page } = yield* opened(state(), { client })
       yield* Effect.promise(async () => {
         for (let count = 1; count < 6; count++) {

@@ -11,7 +11,7 @@ import {
 } from "../../../src/client.ts"
 import { KekProvider } from "../../../src/index.ts"
 import { awaitMembers, make } from "../../../src/layers/operations/ChangeKek.ts"
-import type { Client } from "../../../src/layers/procedures/ProcedureClient.ts"
+import { answering } from "../../support/Answering.ts"
 import { inTime } from "../../support/FrontedCluster.ts"
 import { servedNode, servedNodeAt } from "../../support/ServedNode.ts"
 import { clientAt, nameOf, stopAt } from "./Program.ts"
@@ -85,7 +85,7 @@ it.live(
         { nodeName: "n1", status: { appliedIndex: 5, kek: { index: 5, isPast } } },
         { nodeName: "n3", status: undefined }
       ])
-      const client = { encryptionSurvey: Effect.sync(() => surveys.shift()) } as unknown as Client
+      const client = answering({ EncryptionSurvey: Effect.sync(() => surveys.shift()) })
       const reports: Array<unknown> = []
       const report = (event: unknown) =>
         Effect.andThen(
@@ -101,13 +101,13 @@ it.effect(
   "a KEK change fails and keeps the old KEK if an unreachable member cannot confirm the new KEK",
   () =>
     Effect.gen(function* () {
-      const client = {
-        deadlineMillis: 1_000,
-        addSlot: () => Effect.succeed({ index: 5 }),
-        encryptionSurvey: Effect.succeed([{ nodeName: "n3", status: undefined }]),
-        encryptionStatus: Effect.succeed({}),
-        removeSlots: () => Effect.die("the old KEK was removed")
-      } as unknown as Client
+      const answers = {
+        SlotAdd: () => Effect.succeed({ index: 5 }),
+        EncryptionSurvey: Effect.succeed([{ nodeName: "n3", status: undefined }]),
+        EncryptionStatus: Effect.succeed({}),
+        SlotsRemove: Effect.die("the old KEK was removed")
+      }
+      const client = answering(answers, { deadlineMillis: 1_000 })
       const failure = yield* inTime(Effect.flip(runProcedure(make(client, { name: "next", kek }))))
       expect(failure).toMatchObject({ _tag: "KekNotTakenIn", nodes: ["n3"] })
     })

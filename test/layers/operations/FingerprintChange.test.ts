@@ -19,6 +19,7 @@ import {
   Sealog
 } from "../../../src/index.ts"
 import * as FingerprintChange from "../../../src/layers/operations/FingerprintChange.ts"
+import { answering } from "../../support/Answering.ts"
 import { LogLines } from "../../support/LogLines.ts"
 import { sealog, succeed, temporaryDirectory } from "../../support/ProcessSealog.ts"
 import { servedNodeAt } from "../../support/ServedNode.ts"
@@ -150,19 +151,19 @@ describe("FingerprintChange.watch", () => {
   ) {
     let shown: string | undefined = old
     const kek = { slots: [{ name: "safe", kind: "recovery" }] }
-    const client = {
-      encryptionStatus: Effect.suspend(() =>
+    const client = answering({
+      EncryptionStatus: Effect.suspend(() =>
         shown === undefined ? Effect.fail("gone") : Effect.succeed({ fingerprint: shown, kek })
       ),
-      call: () =>
+      CatchUp: () =>
         Effect.sync(() => {
           shown = fingerprint
           return { isConfirmed: true }
         })
-    }
+    })
     const warnings: Array<string> = []
     const scope = yield* Scope.make()
-    const watch = FingerprintChange.watch(client as never, (texts) =>
+    const watch = FingerprintChange.watch(client, (texts) =>
       Effect.sync(() => void warnings.push(...texts))
     )
     yield* Scope.provide(watch, scope)

@@ -28,6 +28,7 @@ import * as Purge from "../../../src/layers/operations/Purge.ts"
 import * as Rewrite from "../../../src/layers/procedures/Rewrite.ts"
 import { LevelLimit } from "../../../src/services/administration/LevelLimit.ts"
 import { SharedLead } from "../../../src/services/database-log/SharedLead.ts"
+import { answering } from "../../support/Answering.ts"
 import { sessionId } from "../../support/DeletedSecrets.ts"
 import { inTime } from "../../support/FrontedCluster.ts"
 import { KekHolder } from "../../support/KekHolder.ts"
@@ -215,12 +216,9 @@ it.effect.each([
         work: { activity: "history", leftCount: 1 },
         obstacle
       }
-      const client = {
-        deadlineMillis: 1_000,
-        encryptionStatus: Effect.succeed({}),
-        call: () => Effect.succeed(status)
-      }
-      const attempt = runProcedure(Purge.make(client as never, { resume: true }))
+      const answers = { EncryptionStatus: Effect.succeed({}), PurgeStatus: Effect.succeed(status) }
+      const client = answering(answers, { deadlineMillis: 1_000 })
+      const attempt = runProcedure(Purge.make(client, { resume: true }))
       const caller = yield* Effect.forkChild(Effect.flip(Effect.timeout(attempt, millis)))
       yield* TestClock.adjust(millis)
       expect(yield* Fiber.join(caller)).toMatchObject({

@@ -5,24 +5,24 @@ import { NotLeader } from "../../../src/domain/engine/Errors.ts"
 import { NodeName } from "../../../src/domain/Ids.ts"
 import * as RemoveCompromised from "../../../src/layers/operations/RemoveCompromised.ts"
 import * as Procedure from "../../../src/layers/procedures/Procedure.ts"
-import type { Client } from "../../../src/layers/procedures/ProcedureClient.ts"
+import { answering } from "../../support/Answering.ts"
 
 it.live(
   "removing a compromised member rotates the raft and storage data keys, and retries a rotation that fails with NotLeader",
   () =>
     Effect.gen(function* () {
       const requests: Array<string> = []
-      const client = {
-        call: () => Effect.succeed({ id: 3 }),
-        rotateDek: ({ purpose }: { purpose: string }) =>
+      const client = answering({
+        MemberRemove: Effect.succeed({ id: 3 }),
+        RotateDek: ({ purpose }) =>
           Effect.suspend(() =>
             requests.push(purpose) === 1
               ? Effect.fail(new NotLeader({ leader: undefined }))
               : Effect.succeed({ keyId: 7 })
           ),
-        renewClusterKey: () => Effect.succeed("fingerprint"),
-        accesses: Effect.succeed([])
-      } as unknown as Client
+        AccessRenewKey: Effect.succeed({ fingerprint: "fingerprint" }),
+        AccessList: Effect.succeed([])
+      })
       const result = yield* Procedure.run(RemoveCompromised.make(client, NodeName.make("n3")))
       expect(result).toEqual({ id: 3, fingerprint: "fingerprint", clients: [] })
       expect(requests).toEqual(["raft", "raft", "storage"])

@@ -31,8 +31,8 @@ const ignore = () => Effect.void
 const rotate = runProcedure(NodeProcedures.rotateDataKeys())
 const status = withClient(latestEncryptionStatus)
 const idsOf = ({ keys }: Effect.Success<typeof status>) => keys.map(({ id }) => id).toSorted()
-const unfinished = withClient(({ status }) =>
-  Effect.map(status, ({ unfinished }) => unfinished!.map(({ command }) => command))
+const unfinished = withClient(({ call }) =>
+  Effect.map(call("AdminStatus"), ({ unfinished }) => unfinished!.map(({ command }) => command))
 )
 
 const names = Array.from({ length: 12 }, (_, at) => `key-${at}`)
@@ -55,14 +55,11 @@ function dyingAfter(count: number, client: Client): Client {
   let doneCount = 0
   const counted = <A, E>(request: Effect.Effect<A, E>) =>
     Effect.tap(request, () => (++doneCount === count ? Effect.die("killed") : Effect.void))
+  const changes = ["UpgradeToNewest", "RotateDek", "RewriteByCopy", "ScrubMember", "RotationBegin"]
   return {
     ...client,
-    finishUpgrade: counted(client.finishUpgrade),
-    rotateDek: (request) => counted(client.rotateDek(request)),
-    rewrite: counted(client.rewrite),
-    scrubMember: (...request) => counted(client.scrubMember(...request)),
     call: (tag, ...payload) =>
-      tag === "RotationBegin" ? counted(client.call(tag, ...payload)) : client.call(tag, ...payload)
+      changes.includes(tag) ? counted(client.call(tag, ...payload)) : client.call(tag, ...payload)
   }
 }
 
@@ -200,7 +197,7 @@ test("a renewal of the fingerprint outdates the keys of a running rotation, and 
   yield* Effect.gen(function* () {
     const keyId = (yield* status).keys.find(({ purpose }) => purpose === "storage")!.id
     const grant = { name: "shop", role: "read", prefix: new Uint8Array(), pin: "1".repeat(64) }
-    yield* withClient((client) => client.addAccess(grant as never))
+    yield* withClient((client) => client.call("AccessAdd", grant as never))
     yield* stopBefore("retire")
     const leaked = idsOf(yield* status)
     yield* withClient(RenewKey.run)
@@ -211,7 +208,7 @@ test("a renewal of the fingerprint outdates the keys of a running rotation, and 
     expect(keptKeys).toEqual(
       expect.arrayContaining([{ keyId, clients: ["shop"] }, { keyId: renewed }])
     )
-    yield* withClient((client) => client.removeAccess("shop"))
+    yield* withClient((client) => client.call("AccessRemove", { name: "shop" }))
     expect((yield* rotate).keptKeys).toEqual([{ keyId: renewed }])
     yield* expectValues
   }).pipe(Effect.provide(leader))
@@ -221,7 +218,7 @@ test("a rotation keeps each fingerprint that a client may have been given since 
   const { leader } = yield* upgradedCluster(true)
   yield* Effect.gen(function* () {
     const grant = { name: "shop", role: "read", prefix: new Uint8Array(), pin: "1".repeat(64) }
-    yield* withClient((client) => client.addAccess(grant as never))
+    yield* withClient((client) => client.call("AccessAdd", grant as never))
     const { keptKeys, storageKeyId: withoutFingerprint } = yield* rotate
     yield* withClient(RenewKey.run)
     const given = (yield* status).keys.find((key) => key.isActive && key.purpose === "storage")!.id

@@ -9,6 +9,7 @@ import { MembershipChangeInProgress } from "../../../src/domain/members/Errors.t
 import * as RpcClientSocket from "../../../src/layers/client/RpcClientSocket.ts"
 import * as KekProviderNone from "../../../src/layers/encryption/KekProviderNone.ts"
 import * as EncryptEverything from "../../../src/layers/procedures/EncryptEverything.ts"
+import { answering } from "../../support/Answering.ts"
 import { servedNode, servedNodeAt } from "../../support/ServedNode.ts"
 import { clientAt, nameOf, stopAt } from "../operations/Program.ts"
 
@@ -60,12 +61,15 @@ describe("encryptEverything", () => {
       const client = yield* RpcClientSocket.connect(Endpoint.parse((yield* servedNode).address)!)
       const runAfter = (timeOutCount: number) => {
         let attemptCount = 0
-        const enableRaftEnvelope: typeof client.enableRaftEnvelope = Effect.suspend(() =>
-          attemptCount++ < timeOutCount
-            ? Effect.fail(new DrainTimedOut({ timeoutMillis: 5 }))
-            : client.enableRaftEnvelope
+        const cutover = Effect.suspend(
+          (): Effect.Effect<unknown, unknown> =>
+            attemptCount++ < timeOutCount
+              ? Effect.fail(new DrainTimedOut({ timeoutMillis: 5 }))
+              : client.call("EnableRaftEnvelope")
         )
-        return runProcedure(EncryptEverything.make({ ...client, enableRaftEnvelope }))
+        return runProcedure(
+          EncryptEverything.make(answering({ EnableRaftEnvelope: cutover }, client))
+        )
       }
       expect(yield* Effect.flip(runAfter(6))).toBeInstanceOf(DrainTimedOut)
       expect(yield* runAfter(5)).toMatchObject({ isClean: true })
@@ -81,12 +85,16 @@ describe("encryptEverything", () => {
           (): Effect.Effect<A, E | MembershipChangeInProgress> => refusals.pop() ?? request
         )
       }
-      const procedure = EncryptEverything.make({
-        ...client,
-        cutoverDryRun: refusedOnce(client.cutoverDryRun),
-        enableRaftEnvelope: refusedOnce(client.enableRaftEnvelope),
-        rewrite: refusedOnce(client.rewrite)
-      })
+      const procedure = EncryptEverything.make(
+        answering(
+          {
+            CutoverDryRun: refusedOnce(client.call("CutoverDryRun")),
+            EnableRaftEnvelope: refusedOnce(client.call("EnableRaftEnvelope")),
+            RewriteByCopy: refusedOnce(client.call("RewriteByCopy"))
+          },
+          client
+        )
+      )
       expect((yield* runProcedure(procedure)).isClean).toBe(true)
     })
   )

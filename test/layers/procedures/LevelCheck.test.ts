@@ -8,6 +8,7 @@ import * as EncryptEverything from "../../../src/layers/procedures/EncryptEveryt
 import * as EncryptionChecks from "../../../src/layers/procedures/EncryptionChecks.ts"
 import * as LevelCheck from "../../../src/layers/procedures/LevelCheck.ts"
 import type { Client } from "../../../src/layers/procedures/ProcedureClient.ts"
+import { answering } from "../../support/Answering.ts"
 import { inTime } from "../../support/FrontedCluster.ts"
 import { kek } from "../../support/MemoryNode.ts"
 import { stopAt } from "../operations/Program.ts"
@@ -19,13 +20,13 @@ const current = { ...older, newestLevel: Level.newest }
 /** A client of n1. The statuses are those of n1, n2 and so on. */
 function clientOf(statuses: ReadonlyArray<object>, raisedLevel?: number): Client {
   const [own, ...others] = statuses.map((status, at) => ({ nodeName: `n${at + 1}`, ...status }))
-  return {
-    status: Effect.succeed(own),
-    statusSurvey: Effect.succeed(others),
-    finishUpgrade:
-      raisedLevel === undefined ? Effect.die("no raise") : Effect.succeed({ level: raisedLevel }),
-    deadlineMillis: 5_000
-  } as unknown as Client
+  const answers = {
+    AdminStatus: Effect.succeed(own),
+    StatusSurvey: Effect.succeed(others),
+    UpgradeToNewest:
+      raisedLevel === undefined ? Effect.die("no raise") : Effect.succeed({ level: raisedLevel })
+  }
+  return answering(answers, { deadlineMillis: 5_000 })
 }
 
 describe("the check before a raise", () => {
@@ -122,12 +123,6 @@ describe("the encryption of a store of level 12, through a member that lags behi
       inTime(test, 200_000)
     )
 
-  const withCatchUp = (client: Client, catchUp: Effect.Effect<unknown, unknown>): Client => ({
-    ...client,
-    call: ((name: "CatchUp", payload: never) =>
-      name === "CatchUp" ? catchUp : client.call(name, payload)) as Client["call"]
-  })
-
   /** Knows of no rewrite until it has caught up. */
   const behind = (client: Client): Client => {
     let isBehind = true
@@ -135,10 +130,11 @@ describe("the encryption of a store of level 12, through a member that lags behi
       isBehind = false
       return client.call("CatchUp")
     })
-    const encryptionStatus = Effect.map(client.encryptionStatus, ({ rewrite, ...status }) =>
-      isBehind ? status : { ...status, rewrite: rewrite! }
+    const encryptionStatus = Effect.map(
+      client.call("EncryptionStatus"),
+      ({ rewrite, ...status }) => (isBehind ? status : { ...status, rewrite: rewrite! })
     )
-    return { ...withCatchUp(client, catchUp), encryptionStatus }
+    return answering({ CatchUp: catchUp, EncryptionStatus: encryptionStatus }, client)
   }
 
   it.effect("does not raise a finished store", () =>

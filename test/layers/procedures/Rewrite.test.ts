@@ -13,9 +13,9 @@ import {
   NodeProcedures,
   runProcedure
 } from "../../../src/index.ts"
-import type { Client } from "../../../src/layers/procedures/ProcedureClient.ts"
 import * as Rewrite from "../../../src/layers/procedures/Rewrite.ts"
 import * as RollingScrub from "../../../src/layers/procedures/RollingScrub.ts"
+import { answering } from "../../support/Answering.ts"
 import { inTime } from "../../support/FrontedCluster.ts"
 import { kek } from "../../support/MemoryNode.ts"
 import { rewriteInSteps } from "../../support/NodeCalls.ts"
@@ -32,8 +32,8 @@ const rewritesOf = ({ members }: Cluster) =>
 const levelsOf = ({ statuses }: Cluster) => statuses().map(({ level }) => level)
 
 /** The ids of the keys that seal values, on any member. */
-const keysInUse = withClient(({ clusterAudit }) =>
-  Effect.map(clusterAudit, ({ members }) => [
+const keysInUse = withClient(({ call }) =>
+  Effect.map(call("ClusterAudit"), ({ members }) => [
     ...new Set(members.flatMap(({ audit }) => audit!.values.sealed.map(({ keyId }) => keyId)))
   ])
 )
@@ -232,13 +232,13 @@ describe("the order of a rewrite, through a node that lags behind the leader,", 
   /** The entry gets index 20. The node answers with these statuses, and repeats the last one. */
   const orderWith = Effect.fnUntraced(function* (...statuses: ReadonlyArray<object | undefined>) {
     let readCount = 0
-    const client = {
-      rewrite: Effect.succeed({ keyId: 2, index: 20, wasAlreadyBegun: false }),
-      encryptionStatus: Effect.sync(() => ({
+    const answers = {
+      RewriteByCopy: Effect.succeed({ keyId: 2, index: 20, wasAlreadyBegun: false }),
+      EncryptionStatus: Effect.sync(() => ({
         rewrite: statuses[Math.min(readCount++, statuses.length - 1)]
-      })),
-      deadlineMillis: 5_000
-    } as unknown as Client
+      }))
+    }
+    const client = answering(answers, { deadlineMillis: 5_000 })
     return { result: yield* inTime(Effect.result(Rewrite.order(client))), readCount }
   })
 

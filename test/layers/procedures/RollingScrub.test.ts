@@ -7,9 +7,9 @@ import { ConnectionLost } from "../../../src/domain/api/Errors.ts"
 import { NotLeader } from "../../../src/domain/engine/Errors.ts"
 import type { LogIndex, NodeName } from "../../../src/domain/Ids.ts"
 import { ScrubHeldUp, ScrubNotDone } from "../../../src/domain/scrub/Errors.ts"
-import type { Client } from "../../../src/layers/procedures/ProcedureClient.ts"
 import * as RollingScrub from "../../../src/layers/procedures/RollingScrub.ts"
 import * as ScrubWait from "../../../src/layers/procedures/ScrubWait.ts"
+import { answering } from "../../support/Answering.ts"
 
 const [n1, n2] = ["n1", "n2"] as [NodeName, NodeName]
 const cutoverIndex = 5 as LogIndex
@@ -38,12 +38,12 @@ const scrubWith = Effect.fnUntraced(function* (script: Script) {
   const { run = RollingScrub.run, times = 1 } = script
   let seconds = 0
   const statusOf = (nodeName: NodeName) => ({ nodeName, leader: 1, ...status(seconds) })
-  const client = {
-    scrubPlan: () => Effect.suspend(() => plan(seconds)),
-    scrubMember: () => Effect.suspend(() => member(seconds)),
-    status: Effect.sync(() => statusOf(n1)),
-    statusSurvey: Effect.sync(() => [statusOf(n2)])
-  } as unknown as Client
+  const client = answering({
+    ScrubPlan: Effect.suspend(() => plan(seconds)),
+    ScrubMember: Effect.suspend(() => member(seconds)),
+    AdminStatus: Effect.sync(() => statusOf(n1)),
+    StatusSurvey: Effect.sync(() => [statusOf(n2)])
+  })
   const waits: Array<string> = []
   const scrub = run(client, script.options ?? { again: false }, (event) =>
     Effect.sync(() => {

@@ -21,6 +21,7 @@ import {
   Sealog
 } from "../../../src/index.ts"
 import * as RoomCheck from "../../../src/layers/procedures/RoomCheck.ts"
+import { answering } from "../../support/Answering.ts"
 import { inTime } from "../../support/FrontedCluster.ts"
 import { kek } from "../../support/MemoryNode.ts"
 
@@ -148,10 +149,12 @@ it.effect("the space check before encryption only warns if a member cannot be me
       nodeName: `n${id}`,
       ...(id > 0 && { status: {} })
     }))
-    const room = yield* RoomCheck.measure({
-      encryptionSurvey: Effect.succeed(nodes),
-      call: (_: string, { memberId }: { memberId: number }) => answers[memberId]
-    } as never)
+    const room = yield* RoomCheck.measure(
+      answering({
+        EncryptionSurvey: Effect.succeed(nodes),
+        EncryptionRoom: ({ memberId }) => answers[memberId]!
+      })
+    )
     yield* RoomCheck.requireEnough(room)
     expect(RoomCheck.warningsOf(room)).toEqual([
       "the room on n0 was not checked: it does not answer",
@@ -162,14 +165,14 @@ it.effect("the space check before encryption only warns if a member cannot be me
 )
 
 const roomWithPeaks = (peaks: ReadonlyArray<number>, status: object) =>
-  ({
-    encryptionSurvey: Effect.succeed(peaks.map((_, id) => ({ id, nodeName: `n${id}`, status }))),
-    call: (_: string, { memberId }: { memberId: number }) => {
+  answering({
+    EncryptionSurvey: Effect.succeed(peaks.map((_, id) => ({ id, nodeName: `n${id}`, status }))),
+    EncryptionRoom: ({ memberId }) => {
       const sizes = { dataBytesMin: 80, dataBytesLikely: 90, dataBytesMax: 200 }
       const quota = { ...sizes, bytesMax: 100, dataBytesPeak: peaks[memberId] }
       return Effect.succeed({ room: { neededBytes: 0, freeBytes: 0, quota } })
     }
-  }) as never
+  })
 
 it.effect(
   "an operator's request to encrypt is refused if the worst-case data size reaches a quota, unless re-encryption has already begun",
@@ -206,7 +209,7 @@ it.effect(
       const namesOf = (statusSurvey: Effect.Effect<unknown, unknown>) =>
         Effect.map(
           RoomCheck.overQuotaOf(
-            { status: Effect.succeed(sized("n1")), statusSurvey } as never,
+            answering({ AdminStatus: Effect.succeed(sized("n1")), StatusSurvey: statusSurvey }),
             room as never
           ),
           (members) => members.map(({ nodeName }) => nodeName)

@@ -9,6 +9,7 @@ import { OwnNode } from "../../../src/layers/node/OwnNode.ts"
 import * as OwnProcedure from "../../../src/layers/procedures/OwnProcedure.ts"
 import type { Client } from "../../../src/layers/procedures/ProcedureClient.ts"
 import { LevelLimit } from "../../../src/services/administration/LevelLimit.ts"
+import { answering } from "../../support/Answering.ts"
 
 const names = ["n1", "n2", "n3"].map((name) => NodeName.make(name))
 
@@ -68,11 +69,14 @@ export const besideSlowDisk = Effect.fnUntraced(function* <A, E>(
 })
 
 /** Makes one member look like release 2.0.0, whose status has no `newestLevel`. */
-export const besideOlder = (client: Client, nodeName: NodeName): Client => ({
-  ...client,
-  statusSurvey: Effect.map(client.statusSurvey, (statuses) =>
-    statuses.map(({ newestLevel, ...status }) =>
-      status.nodeName === nodeName ? status : { ...status, newestLevel: newestLevel! }
-    )
+export const besideOlder = (client: Client, nodeName: NodeName): Client =>
+  answering(
+    {
+      StatusSurvey: Effect.map(client.call("StatusSurvey"), (statuses) =>
+        statuses.map(({ newestLevel, ...status }) =>
+          status.nodeName === nodeName ? status : { ...status, newestLevel: newestLevel! }
+        )
+      )
+    },
+    client
   )
-})

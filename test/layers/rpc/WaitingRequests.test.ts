@@ -98,7 +98,7 @@ describe("client requests at a busy node", () => {
         Effect.forkChild(client.get(key), { startImmediately: true })
       )
       assert.instanceOf(yield* Effect.flip(client.get("d")), TooManyProposals)
-      const rejection = yield* Effect.flip(client.statusSurvey)
+      const rejection = yield* Effect.flip(client.call("StatusSurvey"))
       assert.strictEqual(rejection._tag, "RequestDied")
       assert.match(
         rejection.message,

@@ -26,7 +26,7 @@ function rolesOf({ members, world }: Scene): readonly [string, string, string] {
 }
 
 const rewriteUnderNewKey = (client: Client) =>
-  Effect.andThen(client.rotateDek({ purpose: "storage" }), rewrite(client))
+  Effect.andThen(client.call("RotateDek", { purpose: "storage" }), rewrite(client))
 
 /** Runs a cutover, a rewrite, a scrub or a change of the membership, which may fail. */
 const operate = Effect.fnUntraced(function* (scene: Scene, keeper: string) {
@@ -39,7 +39,7 @@ const operate = Effect.fnUntraced(function* (scene: Scene, keeper: string) {
       : ["encrypt", tasks.encrypt],
     isEncrypted ? ["scrub", tasks.scrub] : ["transfer", tasks.transfer],
     members.length > 3
-      ? ["remove", (_, client) => client.removeMember(leaving)]
+      ? ["remove", (_, client) => client.call("MemberRemove", { nodeName: leaving })]
       : ["addMember", tasks.addMember]
   ]
   const [name, task] = world.pick(procedures)!
@@ -171,7 +171,7 @@ const damagedDonor = Effect.fnUntraced(function* (scene: Scene) {
 const mixedFormats = Effect.fnUntraced(function* (scene: Scene) {
   const { stage, world } = scene
   const [leader, victim] = rolesOf(scene)
-  yield* scene.ask(leader, (client) => client.finishUpgrade)
+  yield* scene.ask(leader, (client) => client.call("UpgradeToNewest"))
   yield* scene.caughtUp
   yield* scene.loseFile(victim)
   yield* scene.repaired
@@ -198,7 +198,9 @@ const rolledBackVolume = Effect.fnUntraced(function* (scene: Scene) {
   yield* world.until(() => disk.meta.has("note/rollback"), `${victim} notices it`, patience)
   const logOf = () => `${disk.entries.size} ${disk.meta.get("hardState")?.toString("hex")}`
   const before = logOf()
-  const transfer = scene.ask(leader, (client) => client.transferLeadership(other as NodeName))
+  const transfer = scene.ask(leader, (client) =>
+    client.call("LeaderTransfer", { nodeName: other as NodeName })
+  )
   yield* scene.whileDown(victim, transfer)
   yield* Effect.sleep(2_000)
   const isReady = unreadyOf(Context.get(world.cluster.services(victim), NodeStatus)) === undefined
@@ -207,7 +209,7 @@ const rolledBackVolume = Effect.fnUntraced(function* (scene: Scene) {
     "rollback",
     () => `${victim} takes part again`
   )
-  yield* scene.ask(other, (client) => client.removeMember(victim as NodeName))
+  yield* scene.ask(other, (client) => client.call("MemberRemove", { nodeName: victim as NodeName }))
 })
 
 /** An entry in a follower's log cannot be decrypted. A rebuild would skip it, so the node must only halt. */
@@ -272,7 +274,7 @@ const otherNonce = Effect.fnUntraced(function* (scene: Scene) {
 const strayRow = Effect.fnUntraced(function* (scene: Scene) {
   const name = scene.world.pick(scene.members)!
   scene.damage.set("key", { name, table: "kv", key: "stray!", value: Buffer.alloc(40) })
-  yield* scene.ask(name, (client) => client.saveSnapshot(() => Effect.void))
+  yield* scene.ask(name, (client) => client.snapshotSave(() => Effect.void))
 })
 
 /** A condition reads a follower's damaged value before a scan finds it. */

@@ -119,7 +119,7 @@ const operate = Effect.fnUntraced(function* (scene: Scene) {
     (yield* insist("cutover", (client) => tasks.encrypt(stage, client)))
   if (isSealed)
     yield* insist("rewrite", (client) =>
-      Effect.andThen(client.rotateDek({ purpose: "storage" }), rewrite(client))
+      Effect.andThen(client.call("RotateDek", { purpose: "storage" }), rewrite(client))
     )
   yield* rest
   if (members.length > 1) yield* scene.loseFile(world.pick(members)!)

@@ -60,7 +60,7 @@ const upgradeStopsHalfway: Situation = {
       if (before.members.level === level && after.members.level > level)
         world.sim.afterTurn(() => faults.strike("crash", victim, 20_000))
     })
-    yield* Effect.ignore((yield* connect(stage, entry)).finishUpgrade)
+    yield* Effect.ignore((yield* connect(stage, entry)).call("UpgradeToNewest"))
   })
 }
 
@@ -83,13 +83,13 @@ const scrubBeforeRewrite: Situation = {
     const { history, world } = stage
     const [entry, laggard] = followersOf(stage)
     const client = yield* connect(stage, entry)
-    yield* untilKnown(client, client.enableStorageEnvelope)
-    yield* untilKnown(client, client.enableRaftEnvelope)
+    yield* untilKnown(client, client.call("EnableStorageEnvelope"))
+    yield* untilKnown(client, client.call("EnableRaftEnvelope"))
     yield* Effect.sleep(1_000)
     const memberId = world.cluster.memberId(laggard)
     world.network.lateMillis.set(memberId, 800)
     world.endsAfter(2_000, () => world.network.lateMillis.delete(memberId))
-    yield* untilKnown(client, client.rewrite)
+    yield* untilKnown(client, client.call("RewriteByCopy"))
     yield* world.until(() => history.now.resealing !== undefined, "the rewrite's entry")
     yield* Effect.ignore(
       (yield* connect(stage, laggard)).call("ScrubMember", { memberId, again: true })
@@ -106,12 +106,12 @@ const rotationBeforeCopies: Situation = {
   play: Effect.fnUntraced(function* (stage) {
     const { history, world } = stage
     const client = yield* connect(stage, world.cluster.leader()!)
-    const rotate = untilKnown(client, client.rotateDek({ purpose: "storage" }))
+    const rotate = untilKnown(client, client.call("RotateDek", { purpose: "storage" }))
     const { keyId, replacedKeyId } = yield* rotate
-    yield* untilKnown(client, client.rewrite)
+    yield* untilKnown(client, client.call("RewriteByCopy"))
     yield* rotate
     const retireBoth = Effect.forEach([keyId, replacedKeyId], (id) =>
-      Effect.ignore(client.retireDek(id))
+      Effect.ignore(client.call("RetireDek", { keyId: id }))
     )
     // The names of the keys must move to the active key first.
     yield* Effect.sleep(2_000)

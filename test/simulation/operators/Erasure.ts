@@ -159,13 +159,16 @@ const operate = Effect.fnUntraced(function* (stage: Stage, aim: string, search: 
       findings.expect(!hasOld, "erasure", () => `${member} has its old state file after ${name}`)
     }
   })
-  const requireNamed = Effect.map(client.status, ({ appliedIndex, unfinished = [] }) => {
-    const { purge } = history.now
-    const isOpen =
-      purge !== undefined && purge.stage !== "finished" && appliedIndex >= purge.begunIndex
-    const isNamed = unfinished.some(({ command }) => command === "sealog purge --resume")
-    findings.expect(!isOpen || isNamed, "status", () => "it hides an unfinished purge")
-  })
+  const requireNamed = Effect.map(
+    client.call("AdminStatus"),
+    ({ appliedIndex, unfinished = [] }) => {
+      const { purge } = history.now
+      const isOpen =
+        purge !== undefined && purge.stage !== "finished" && appliedIndex >= purge.begunIndex
+      const isNamed = unfinished.some(({ command }) => command === "sealog purge --resume")
+      findings.expect(!isOpen || isNamed, "status", () => "it hides an unfinished purge")
+    }
+  )
   const purge = () =>
     Procedure.run(
       Purge.make(client, { graceMillis: 1_000, resume: history.now.purge !== undefined }),

@@ -5,6 +5,7 @@
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
+import * as Endpoint from "../../../src/domain/Endpoint.ts"
 import type { NodeName } from "../../../src/domain/Ids.ts"
 import * as Level from "../../../src/domain/level/Level.ts"
 import * as Invitation from "../../../src/domain/peer/Invitation.ts"
@@ -246,7 +247,7 @@ export const tasks = {
       Effect.map(Procedure.run(EncryptEverything.make(client)), (result) => result.isClean)
     ),
   audit: (stage, client) =>
-    auditing(stage, Effect.map(client.clusterAudit, EncryptionAudit.isClean)),
+    auditing(stage, Effect.map(client.call("ClusterAudit"), EncryptionAudit.isClean)),
   scrub: (stage, client) =>
     claiming(
       stage,
@@ -255,9 +256,9 @@ export const tasks = {
       (state, _, initial) =>
         namesOf(state).every((name) => isScrubbed(stage.world.disk(name), initial))
     ),
-  upgrade: (_, client) => untilKnown(client, client.finishUpgrade),
+  upgrade: (_, client) => untilKnown(client, client.call("UpgradeToNewest")),
   rotateDek: ({ world }, client) =>
-    client.rotateDek({ purpose: world.pick(["raft", "storage"] as const)! }),
+    client.call("RotateDek", { purpose: world.pick(["raft", "storage"] as const)! }),
   retireDek: ({ history, world }, client) => {
     const key = world.pick(history.now.sidecar.keys)
     return key
@@ -283,7 +284,7 @@ export const tasks = {
     ),
   addAccess: ({ world }, client) => {
     const number = world.sim.numbers.below(2)
-    return client.addAccess({
+    return client.call("AccessAdd", {
       name: `app${number}`,
       role: "write",
       prefix: new Uint8Array(),
@@ -297,37 +298,42 @@ export const tasks = {
     const pin = identityOf(200 + number).pin
     const readPrefix = ["b/", "c/", "d/"].slice(world.sim.numbers.below(4))
     return Effect.andThen(
-      Effect.ignore(client.addAccess({ name, role: "write", prefix, otherPrefixes, pin })),
+      Effect.ignore(
+        client.call("AccessAddSeveral", { name, role: "write", prefix, otherPrefixes, pin })
+      ),
       Stream.runDrain(GrantAccess.change(client, { name, role: "write", prefix: "a/", readPrefix }))
     )
   },
-  removeAccess: ({ world }, client) => client.removeAccess(`app${world.sim.numbers.below(2)}`),
-  openAccess: (_, client) => client.openAccess,
+  removeAccess: ({ world }, client) =>
+    client.call("AccessRemove", { name: `app${world.sim.numbers.below(2)}` }),
+  openAccess: (_, client) => client.call("AccessOpen"),
   limitHistory: ({ world }, client) =>
     client.call("WatchLimit", { bytes: 2 ** (24 + world.sim.numbers.below(3)) }),
   invite: (stage, client) =>
-    Effect.flatMap(client.inviteMember, ({ join }) => startJoiner(stage, "voter", join)),
+    Effect.flatMap(client.call("MemberInvite"), ({ join }) => startJoiner(stage, "voter", join)),
   addMember: (stage, client) => {
     const learner = stage.world.sim.numbers.below(2) === 0
-    return Effect.flatMap(startJoiner(stage, learner ? "learner" : "voter"), (node) =>
-      client.addMember({ ...node, learner })
+    return Effect.flatMap(
+      startJoiner(stage, learner ? "learner" : "voter"),
+      ({ address, nodeName }) =>
+        client.call("MemberAdd", { nodeName, address: Endpoint.format(address), learner })
     )
   },
   promote: ({ history, joiners }, client) => {
     const name = namesOf(history.now).find((name) => joiners.get(name) === "learner")
     if (name === undefined) return Effect.fail("no learner")
     joiners.set(name, "either")
-    return client.promoteMember(name)
+    return client.call("MemberPromote", { nodeName: name })
   },
   remove: (stage, client) =>
     Effect.flatMap(removable(stage), (name) => {
       stage.removedPlainly.add(name)
-      return client.removeMember(name)
+      return client.call("MemberRemove", { nodeName: name })
     }),
   removeCompromised,
   replace,
   transfer: ({ history, world }, client) =>
-    client.transferLeadership(world.pick(votersOf(history.now))!)
+    client.call("LeaderTransfer", { nodeName: world.pick(votersOf(history.now))! })
 } satisfies Record<string, Task>
 
 export type Theme = ReadonlyArray<keyof typeof tasks>

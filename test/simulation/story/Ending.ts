@@ -102,9 +102,9 @@ const followAdvice = Effect.fnUntraced(function* (stage: Stage) {
   const remedies = new Set<string>()
   for (let millis = 0; ; millis += 1_000) {
     const [members, own, others] = yield* Effect.all([
-      client.members,
-      client.status,
-      client.statusSurvey
+      client.call("MemberList"),
+      client.call("AdminStatus"),
+      client.call("StatusSurvey")
     ])
     const finding = Health.of({ members, statuses: [own, ...others] }).find(
       ({ isUrgent }) => isUrgent

@@ -56,7 +56,9 @@ export const command = Client.command(
   "audit",
   "Count the plaintext in the files of every member, and explain each finding",
   Effect.fnUntraced(function* (client) {
-    const audit = yield* Effect.scoped(Effect.andThen(showProgress(client), client.clusterAudit))
+    const audit = yield* Effect.scoped(
+      Effect.andThen(showProgress(client), client.call("ClusterAudit"))
+    )
     yield* Output.answer(answerOf(audit))
     if (!EncryptionAudit.isClean(audit)) return yield* new AnswerIsNo()
   })

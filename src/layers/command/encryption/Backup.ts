@@ -16,7 +16,7 @@ import * as Snapshot from "../Snapshot.ts"
 
 /** Returns the JSON of the backup at `path`, or `undefined` if the command continues without one. */
 export const ensure = Effect.fnUntraced(function* (client: RpcClientSocket.Client, path: string) {
-  const { clusterId, phase } = yield* untilKnown(client, client.status)
+  const { clusterId, phase } = yield* untilKnown(client, client.call("AdminStatus"))
   const file = Option.getOrUndefined(
     yield* Effect.option((yield* FileSystem.FileSystem).stat(path))
   )

@@ -13,10 +13,10 @@ const applyMillisMax = 5_000
 
 /** Waits until no member has the retired key, and names the members that may still have it. */
 export const answerOf = Effect.fnUntraced(function* (
-  client: Pick<RpcClientSocket.Client, "encryptionSurvey">,
+  client: Pick<RpcClientSocket.Client, "call">,
   { keyId, locksOutClients }: { readonly keyId: KeyId; readonly locksOutClients: boolean }
 ): Effect.fn.Return<Output.Forms> {
-  const requireDropped = Effect.flatMap(client.encryptionSurvey, (nodes) => {
+  const requireDropped = Effect.flatMap(client.call("EncryptionSurvey"), (nodes) => {
     const waitsFor = nodes
       .filter(({ status }) => status === undefined || status.keys.some(({ id }) => id === keyId))
       .map(({ nodeName }) => nodeName)

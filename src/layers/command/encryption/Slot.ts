@@ -89,7 +89,7 @@ const list = CommandClient.command(
   "list",
   "Show the KEKs that can decrypt the cluster's data, and the KEK that each node loaded most recently",
   Effect.fnUntraced(function* (client) {
-    const listing = Effect.map(client.encryptionSurvey, (nodes) => ({
+    const listing = Effect.map(client.call("EncryptionSurvey"), (nodes) => ({
       json: SlotTables.jsonOf(nodes),
       text: SlotTables.textOf(nodes)
     }))
@@ -123,7 +123,7 @@ const loadNewKek = (flags: KekSource.KekFlags, name: string) =>
   )
 
 const addSlot = Effect.fnUntraced(function* (client: Client, slot: KeySlot) {
-  const outcome = yield* Progress.untilAnswered(Idempotent.ask(client.addSlot(slot)))
+  const outcome = yield* Progress.untilAnswered(Idempotent.ask(client.call("SlotAdd", { slot })))
   return { ...slot, ...outcome }
 })
 
@@ -176,7 +176,7 @@ const warnOfUnusedKek = Effect.flatMap(KekSource.typedFlags, (flags) =>
  */
 const addRecovery = Effect.fnUntraced(function* (client: Client, name: KeySlot["name"]) {
   const { publicKey, recoveryKey } = yield* generateRecoveryKey
-  const { fingerprint, kek, keys } = yield* client.encryptionStatus
+  const { fingerprint, kek, keys } = yield* client.call("EncryptionStatus")
   if (keys.length === 0) return yield* new EncryptionNotBootstrapped({})
   if (kek?.slots.some((slot) => slot.name === name) === true) {
     return yield* new SlotRefused({ slotName: name, reason: "nameTaken" })
@@ -250,7 +250,7 @@ const adviceOf = ({
 
 /** Names the copies of a log in a database that a removed KEK can still decrypt. */
 const makeDatabaseNote = (client: Client) =>
-  Effect.map(client.status, ({ isInDatabase }) =>
+  Effect.map(client.call("AdminStatus"), ({ isInDatabase }) =>
     isInDatabase === true
       ? {
           json: { outOfReach: databaseCopies },

@@ -6,6 +6,7 @@ import { ConnectionLost } from "../../../../src/domain/api/Errors.ts"
 import * as RpcClientSocket from "../../../../src/layers/client/RpcClientSocket.ts"
 import * as UiEncryption from "../../../../src/layers/http/UiEncryption.ts"
 import { Audit } from "../../../../src/services/cleanup/Audit.ts"
+import { answering } from "../../../support/Answering.ts"
 import * as Process from "../../../support/ProcessSealog.ts"
 import { servedNode, serving } from "../../../support/ServedNode.ts"
 
@@ -50,7 +51,7 @@ it.live.each([
 it.live("the web page does not report a clean store if the audit fails", () =>
   Effect.gen(function* () {
     const client = yield* RpcClientSocket.connect((yield* servedNode).endpoint)
-    const result = yield* resultOnPage({ ...client, clusterAudit: Effect.die("no audit") })
+    const result = yield* resultOnPage(answering({ ClusterAudit: Effect.die("no audit") }, client))
     expect(result).toMatchObject({ isClean: false, notes: expect.arrayContaining(["no audit"]) })
   })
 )
@@ -59,7 +60,7 @@ it.live("the web page says where its own last audit found plaintext, and where i
   Effect.gen(function* () {
     const { address, endpoint } = yield* servedNode
     const client = yield* RpcClientSocket.connect(endpoint)
-    const { nodeName } = yield* client.status
+    const { nodeName } = yield* client.call("AdminStatus")
     const verdict = Effect.map(resultOnPage(client, "audit"), (result) => result?.text)
     // An empty store holds no plaintext, but its next write would be plaintext.
     expect(yield* verdict).toMatch(/^This page's last audit could not prove/)
@@ -76,7 +77,10 @@ it.live.each(["audit", "encryption"] as const)(
     Effect.gen(function* () {
       const client = yield* RpcClientSocket.connect((yield* servedNode).endpoint)
       const clusterAudit = Effect.fail(new ConnectionLost({ endpoint: "n1:1", cause: "closed" }))
-      const notes = (yield* resultOnPage({ ...client, clusterAudit }, kind))?.notes.join()
+      const notes = (yield* resultOnPage(
+        answering({ ClusterAudit: clusterAudit }, client),
+        kind
+      ))?.notes.join()
       expect(notes).toContain("the connection to n1:1 ended")
       expect(notes).not.toContain("write")
     })
