@@ -18,6 +18,7 @@ import {
   Kv,
   KvCompare,
   KvOperation,
+  KvStore,
   Leases,
   Member,
   NodeName,
@@ -130,6 +131,28 @@ it.live("a widening hides the past only of the gained keys, and only from that c
     yield* change("team", { role: "read", prefix: "c/" })
     const next = yield* connect("next", { role: "write", prefix: "d/", readPrefix: "c/" })
     expect(yield* next(pastOf("c/", revision))).toBe("Compacted")
+  }).pipe(Effect.provide(quiet))
+)
+
+it.live("a view from before a widening shows no deleted value of the gained keys", () =>
+  Effect.gen(function* () {
+    const { change, connect, own } = yield* started()
+    const team = yield* connect("team", { role: "read", prefix: "a/" })
+    for (const key of ["a/1", "a/2", "a/3", "b/k"]) yield* own(Kv.put(key, "secret"))
+    const keysAfter = (prefix: string, after?: string) =>
+      KvStore.use(({ range }) =>
+        range({
+          span: spanOf(prefix),
+          limit: 1,
+          viewId: "view",
+          ...(after !== undefined && { continuation: Buffer.from(after) })
+        })
+      ).pipe(Effect.map(({ entries }) => entries.map(({ key }) => Buffer.from(key).toString())))
+    expect(yield* team(keysAfter("a/"))).toEqual(["a/1"])
+    for (const key of ["a/2", "b/k"]) yield* own(Kv.delete(key))
+    yield* change("team", { role: "read", prefix: ["a/", "b/"] })
+    expect(yield* team(keysAfter("a/", "a/1"))).toEqual(["a/2"])
+    expect(yield* team(keysAfter("b/", "b/"))).toEqual([])
   }).pipe(Effect.provide(quiet))
 )
 

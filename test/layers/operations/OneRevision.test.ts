@@ -157,7 +157,7 @@ it.effect(
       const keystore = Context.get(cluster.services(name), Keystore)
       const opensWith = (get: typeof keystore.get) =>
         RangeView.make.pipe(
-          Effect.flatMap(({ open }) => open("view")),
+          Effect.flatMap(({ open }) => open("view", Span.all)),
           Effect.provideContext(
             Context.add(cluster.services(name), Keystore, { ...keystore, get })
           ),
