@@ -26,16 +26,17 @@ import * as Operations from "../../domain/api/Operations.ts"
 import * as TimeoutHeader from "../../domain/api/TimeoutHeader.ts"
 import { NotLeader } from "../../domain/engine/Errors.ts"
 import { AccessDenied } from "../../domain/grants/Errors.ts"
+import * as Level from "../../domain/level/Level.ts"
 import { AccessAdmin } from "../../services/administration/AccessAdmin.ts"
 import { NodeConfig } from "../../services/node/NodeConfig.ts"
-import type { NodeStatus } from "../../services/node/NodeStatus.ts"
+import { briefOf, NodeStatus } from "../../services/node/NodeStatus.ts"
 import { RequestCaller } from "../../services/rpc/RequestCaller.ts"
 import { Telemetry } from "../../services/telemetry/Telemetry.ts"
 import * as WriteDeadline from "../runtime/WriteDeadline.ts"
 import * as OpenRequests from "../socket/OpenRequests.ts"
 import { AccessLog } from "./AccessLog.ts"
 import * as AdminEventFields from "./AdminEventFields.ts"
-import { CallAuthorizer } from "./CallAuthorizer.ts"
+import { CallAuthorizer, type CallJudging } from "./CallAuthorizer.ts"
 import { type ClientQuotas, makeInFlightLimit } from "./ClientQuotas.ts"
 import { ConnectionKind } from "./ConnectionKind.ts"
 import * as DeniedRequests from "./DeniedRequests.ts"
@@ -60,6 +61,7 @@ const make = Effect.gen(function* () {
   const withAccessLog = yield* AccessLog
   const meter = yield* RequestMeter.make
   const isFromPeer = yield* Requests.makeIsFromPeer
+  const { confirmFor, lacksRight } = yield* makeDoubts
 
   /**
    * Runs the handler if the request is allowed. If the caller loses access while the handler runs, the
@@ -99,6 +101,7 @@ const make = Effect.gen(function* () {
       let name: string | undefined
       return Effect.provideService(handler, CallAuthorizer, {
         now: () => AccessPolicy.judgeOf(current(), caller),
+        confirm: confirmFor(caller),
         // If a member forwarded this batch of calls, that member logs the refusal.
         refused: (request, refusal) => {
           if (isFromMember) return
@@ -153,7 +156,8 @@ const make = Effect.gen(function* () {
       const gated = gate(
         caller,
         () => serve(handler, incoming, isFromMember),
-        () => sendElsewhere(rpc, ForwardedHeader.name in headers)
+        () => sendElsewhere(rpc, ForwardedHeader.name in headers),
+        () => lacksRight(incoming)
       )
       const response = isMetered ? meter.wrap(gated, incoming) : gated
       if (Operations.find(request)?.takes !== "write") return response
@@ -164,13 +168,42 @@ const make = Effect.gen(function* () {
   )
 })
 
+/** Finds the denials that a change of rights may have outdated, if this node has not applied it yet. */
+const makeDoubts = Effect.gen(function* () {
+  const { confirmed, current } = yield* AccessAdmin
+  const status = yield* NodeStatus
+  const isInDoubt = (answer: unknown): boolean =>
+    answer instanceof AccessDenied &&
+    ["role", "prefix", "lease"].includes(answer.reason) &&
+    briefOf(status).level >= Level.severalPrefixes
+  const lacksRight = ({ caller, payload, request }: CallerRequest): boolean =>
+    caller._tag === "Client" &&
+    !AccessPolicy.isFrame(request) &&
+    isInDoubt(AccessPolicy.refusalOf(current(), caller, request, payload))
+  const confirmFor =
+    (caller: AccessPolicy.Caller): CallJudging["confirm"] =>
+    (answers, refusalAt) => {
+      if (!answers.some(isInDoubt)) return Effect.succeed(answers)
+      return Effect.map(Effect.isSuccess(WriteDeadline.limit(confirmed)), (isConfirmed) => {
+        const judgeNow = AccessPolicy.judgeOf(current(), caller)
+        return answers.map((answer, place) =>
+          isInDoubt(answer) ? (isConfirmed && refusalAt(judgeNow, place)) || mayBeBehind() : answer
+        )
+      })
+    }
+  return { confirmFor, lacksRight }
+})
+
+const mayBeBehind = (): NotLeader =>
+  new NotLeader({ leader: undefined, detail: mayBeBehindMessage("this node") })
+
 /**
  * Refuses a request without running it, so that callers of every release turn to another node. An RPC cannot
  * gain an error, so a request that lacks `NotLeader` is interrupted. So is a member's question to this node
  * in particular, because that member would take `NotLeader` for the answer of another node.
  */
 function sendElsewhere(rpc: Rpc.AnyWithProps, hasAddressee: boolean): Effect.Effect<never> {
-  const refusal = new NotLeader({ leader: undefined, detail: mayBeBehindMessage("this node") })
+  const refusal = mayBeBehind()
   const { errorSchema, successSchema } = rpc
   const errors = RpcSchema.isStreamSchema(successSchema) ? successSchema.error : errorSchema
   const isForThisNode = hasAddressee && Operations.find(rpc._tag)?.runs !== "leader"

@@ -4,12 +4,22 @@
  * Every call in a frame from a remote caller is authorized. Proof: `test/layers/rpc/KvFrames.test.ts`.
  */
 import * as Context from "effect/Context"
+import type * as Effect from "effect/Effect"
 import type * as AccessPolicy from "../../domain/access/AccessPolicy.ts"
+import type * as KvFrame from "../../domain/api/KvFrame.ts"
 import type { AccessDenied } from "../../domain/grants/Errors.ts"
 
 export interface CallJudging {
   /** Returns a function that authorizes calls against the grants that this node has applied so far. */
   readonly now: () => AccessPolicy.Judge
+  /**
+   * Replaces each denial with `NotLeader`, if it may rest on outdated rights. `refusalAt` judges one call of
+   * the frame again. The client retries that call, so no call waits here before it runs.
+   */
+  readonly confirm: (
+    answers: ReadonlyArray<KvFrame.Answer>,
+    refusalAt: (judge: AccessPolicy.Judge, place: number) => AccessDenied | undefined
+  ) => Effect.Effect<ReadonlyArray<KvFrame.Answer>>
   /** Logs that a call was refused. */
   readonly refused: (request: string, refusal: AccessDenied) => void
 }
