@@ -17,9 +17,12 @@ import * as HeldLease from "./HeldLease.ts"
 
 export interface SharedLease extends HeldLease.HeldLease {
   /**
-   * Keeps the lease in use until you call the returned function. Call `retain` only while you have the lease.
+   * Keeps the lease in use until you first call the returned function.
+   * Call `retain` only while you have the lease.
    */
   readonly retain: () => () => void
+  /** Gives later callers a new lease, and revokes this lease as soon as its last user has finished. */
+  readonly drain: Effect.Effect<void>
 }
 
 /** Builds a function that runs `use` with the current lease, or with a new lease if there is none. */
@@ -31,10 +34,11 @@ export const make = Effect.fnUntraced(function* (times: HeldLease.Times, draw = 
   const oneAtATime = yield* Semaphore.make(1)
   let current: { readonly lease: SharedLease; readonly scope: Scope.Closeable } | undefined
   /** Forgets the lease before it is revoked, so that a caller meanwhile gets a new lease. */
-  const retire = () => {
+  const retire = (wait: Effect.Effect<void> = Effect.void) => {
     const scope = current?.scope
     current = undefined
-    return scope ? Effect.forkIn(Scope.close(scope, Exit.void), parentScope) : Effect.void
+    if (scope === undefined) return Effect.void
+    return Effect.forkIn(Effect.andThen(wait, Scope.close(scope, Exit.void)), parentScope)
   }
 
   const replace = Effect.gen(function* () {
@@ -52,13 +56,19 @@ export const make = Effect.fnUntraced(function* (times: HeldLease.Times, draw = 
     const retain = () => {
       userCount += 1
       isUnused.closeUnsafe()
+      let isReleased = false
       return () => {
+        if (isReleased) return
+        isReleased = true
         userCount -= 1
         usedAt = nowMillis()
         if (userCount === 0) isUnused.openUnsafe()
       }
     }
-    const lease: SharedLease = { ...held, retain }
+    const drain = Effect.suspend(() =>
+      current?.scope === scope ? Effect.asVoid(retire(isUnused.await)) : Effect.void
+    )
+    const lease: SharedLease = { ...held, drain: Effect.uninterruptible(drain), retain }
     const retireWhenIdle: Effect.Effect<unknown> = Effect.flatMap(isUnused.await, () => {
       if (current?.lease !== lease) return Effect.void
       if (userCount > 0) return retireWhenIdle

@@ -1,16 +1,23 @@
 /** SPEC §23: locks and queues keep their shared lease while they use it, and revoke it one TTL later. */
 import { describe, expect, it } from "@effect/vitest"
 import * as Clock from "effect/Clock"
+import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import * as Latch from "effect/Latch"
 import * as Layer from "effect/Layer"
+import * as Logger from "effect/Logger"
 import * as PersistedQueue from "effect/persistence/PersistedQueue"
 import * as Schema from "effect/Schema"
 import * as TestClock from "effect/testing/TestClock"
+import { ProposalTimedOut } from "../../../src/domain/engine/Errors.ts"
+import { AccessDenied } from "../../../src/domain/grants/Errors.ts"
 import * as SealogPersistedQueue from "../../../src/layers/effect-cluster/SealogPersistedQueue.ts"
+import * as LockQueue from "../../../src/layers/locks/LockQueue.ts"
 import * as LocksLive from "../../../src/layers/locks/LocksLive.ts"
 import * as SharedLease from "../../../src/layers/locks/SharedLease.ts"
+import { Elections } from "../../../src/services/locks/Elections.ts"
+import { Locks } from "../../../src/services/locks/Locks.ts"
 import { KvStore } from "../../../src/services/requests/KvStore.ts"
 import { Leases } from "../../../src/services/requests/Leases.ts"
 import { settled } from "../../support/Fibers.ts"
@@ -161,3 +168,98 @@ it.effect(
       )
     })
 )
+
+describe("if the cluster refuses to delete the key of a released lock", () => {
+  const denial = new AccessDenied({ reason: "prefix", name: "billing", missing: "long/" })
+  /** Until `widen` runs, the program may not delete the keys of `job`. */
+  const setUp = Effect.gen(function* () {
+    const store = yield* KvStore
+    let isDenied = true
+    const remove: typeof store.delete = (key, ...rest) =>
+      Effect.suspend(() =>
+        isDenied && Buffer.from(key).toString().startsWith("job/")
+          ? Effect.fail(denial)
+          : store.delete(key, ...rest)
+      )
+    const timedOut = Effect.fail(new ProposalTimedOut({ timeoutMillis: 1 }))
+    const put: typeof store.put = (key, ...rest) =>
+      Effect.tap(store.put(key, ...rest), () =>
+        Buffer.from(key).toString().startsWith("job/late/") ? timedOut : Effect.void
+      )
+    const program = yield* Layer.build(
+      Layer.provide(
+        Layer.merge(locks(), LocksLive.elections({ ttl: ttlMillis })),
+        Layer.succeed(KvStore, { ...store, delete: remove, put })
+      )
+    )
+    const { withLock } = Context.get(program, Locks)
+    const { campaign } = Context.get(program, Elections)
+    const hold = (kind: string, name: string, work: Effect.Effect<void>) =>
+      kind === "lock" ? withLock(name, () => work) : campaign(name, "me", () => work)
+    const start = Effect.fnUntraced(function* (kind: string, name: string) {
+      const done = yield* Latch.make()
+      const holder = yield* Effect.forkChild(hold(kind, name, done.await))
+      yield* settled
+      return Effect.all([done.open, Fiber.join(holder), settled])
+    })
+    const keyCount = (name: string) =>
+      Effect.map(LockQueue.lineOf(store, name, false), ({ entries }) => entries.length)
+    const widen = Effect.sync(() => {
+      isDenied = false
+    })
+    return { keyCount, start, widen }
+  })
+
+  it.effect.each(["lock", "election"])(
+    "the lease of the %s gets no new user, ends with its last user, and the cause is logged once",
+    (kind) => {
+      const lines: Array<string> = []
+      const logger = Logger.make(({ message }) => void lines.push(String(message)))
+      return Effect.gen(function* () {
+        const { keyCount, start } = yield* setUp
+        const endLong = yield* start(kind, "long")
+        yield* Effect.flatten(start(kind, "job"))
+        const endLater = yield* start(kind, "later")
+        const counts = Effect.all([keyCount("long"), keyCount("job"), keyCount("later")])
+        yield* pass(2 * ttlMillis)
+        expect(yield* counts).toEqual([1, 1, 1])
+        yield* endLong
+        expect(yield* counts).toEqual([0, 0, 1])
+        yield* endLater
+        expect(lines.filter((line) => line.includes(denial.message))).toHaveLength(1)
+      }).pipe(Effect.provide([quietNode(), Logger.layer([logger])]))
+    }
+  )
+
+  it.effect("a lease without another user ends at once", () =>
+    Effect.gen(function* () {
+      const { keyCount, start } = yield* setUp
+      yield* Effect.flatten(start("lock", "job"))
+      expect([yield* keyCount("job"), yield* leaseCount]).toEqual([0, 0])
+    }).pipe(Effect.provide(quietNode()))
+  )
+
+  it.effect("the key of a write that timed out ends with the lease's present users too", () =>
+    Effect.gen(function* () {
+      const { keyCount, start } = yield* setUp
+      const endLong = yield* start("lock", "long")
+      yield* Effect.flip(Effect.flatten(start("lock", "job/late")))
+      const endLater = yield* start("lock", "later")
+      expect(yield* keyCount("job/late")).toBe(1)
+      yield* endLong
+      expect([yield* keyCount("job/late"), yield* keyCount("later")]).toEqual([0, 1])
+      yield* endLater
+    }).pipe(Effect.provide(quietNode()))
+  )
+
+  it.effect("the program deletes the key once it may, and keeps its other locks", () =>
+    Effect.gen(function* () {
+      const { keyCount, start, widen } = yield* setUp
+      const endLong = yield* start("lock", "long")
+      yield* Effect.flatten(start("lock", "job"))
+      yield* Effect.andThen(widen, pass(ttlMillis))
+      expect([yield* keyCount("long"), yield* keyCount("job")]).toEqual([1, 0])
+      yield* endLong
+    }).pipe(Effect.provide(quietNode()))
+  )
+})
