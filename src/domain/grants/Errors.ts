@@ -36,11 +36,11 @@ const denials = {
     `access denied for ${name}: this request requires the role ${missing}`,
   prefix: ({ isReadOnly, missing, name, otherPrefixCount }: Denial) => {
     if (isReadOnly === true)
-      return `the request writes a key that ${name} may only read; \`sealog access list\` shows its rights`
+      return `the request writes a key that ${name} may only read; ask an administrator for the right to write it`
     const others =
       otherPrefixCount === undefined
         ? ""
-        : ` or with another of its ${otherPrefixCount + 1} prefixes, and a range or a watch must lie within one prefix; \`sealog access list\` shows them`
+        : ` or with another of its ${otherPrefixCount + 1} prefixes, and a range or a watch must lie within one prefix; ask an administrator which prefixes it has`
     return `${name} may use only keys that begin with ${JSON.stringify(missing)}${others}`
   },
   lease: ({ missing, name }: Denial) =>
@@ -95,7 +95,8 @@ export class AccessDenied extends ReadableError.WithSchema<AccessDenied>()("Acce
 const sentences = {
   levelTooLow: "the cluster's upgrade is not finished; run `sealog upgrade finish` first",
   prefixUseless: "a prefix applies only to the roles `read` and `write`; omit it for this role",
-  nameTaken: "a client with that name already has access; remove it first, or choose another name",
+  nameTaken:
+    "a client with that name already has access; change its rights with `sealog access change`, remove it first, or choose another name",
   clientsLeft:
     "clients still have access (see `sealog access list`); remove them first, or keep access control on",
   historyDamaged:
