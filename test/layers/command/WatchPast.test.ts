@@ -69,6 +69,7 @@ describe("kv watch --past", () => {
       const none = yield* kv("watch", "--past")
       expect(none).toMatchObject({ code: 0, stdout: "" })
       expect(none.stderr).toMatch(/no history was kept up to revision 1.*--keep-history/)
+      expect(none.stderr).toContain("this client got access to these keys later")
       yield* put("a", "recorded")
       expect(yield* kv("watch", "--past")).toMatchObject({
         stdout: "2\tput\ta\trecorded\n",

@@ -51,7 +51,7 @@ const print = ({ changes, revision }: ChangeSet) =>
 
 const textOfExtent = ({ newest, since }: PastChanges.Extent): string =>
   since > Math.max(newest, 1)
-    ? `no history was kept up to revision ${newest}, or it was purged; the history starts at revision ${since}. To keep it without watchers, start every member with --keep-history`
+    ? `no history was kept up to revision ${newest}, or it was purged, or this client got access to these keys later; the history starts at revision ${since}. To keep it without watchers, start every member with --keep-history`
     : `the history starts at revision ${since}`
 
 /** The start of the history goes to stderr, so that stdout has the same form as in any watch. */
