@@ -2,7 +2,11 @@
 import { describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
+import * as Stream from "effect/Stream"
+import { AccessDenied } from "../../../src/domain/grants/Errors.ts"
+import { Revision } from "../../../src/domain/Ids.ts"
 import * as Span from "../../../src/domain/kv/Span.ts"
+import { Compacted } from "../../../src/domain/watch/Errors.ts"
 import * as SealogClient from "../../../src/layers/client/SealogClient.ts"
 import { KvStore } from "../../../src/services/requests/KvStore.ts"
 import { Leases } from "../../../src/services/requests/Leases.ts"
@@ -49,6 +53,33 @@ test("a watch names its charset, and escapes each character at which a reader ma
   const line = received.split(/[\n\u0085\u2028\u2029]/).find((line) => line.includes('"put"'))!
   expect(JSON.parse(line.slice("data:".length)).changes).toMatchObject([{ key: text, value: text }])
 })
+
+it.live.each([
+  [new AccessDenied({ reason: "unknown" }), "403 AccessDenied"],
+  [new Compacted({ from: Revision.make(4), oldest: Revision.make(9) }), "410 Compacted"]
+] as const)(
+  "a watch that fails ends without another event, and resuming it shows the cause (%#)",
+  ([failure, refusal]) =>
+    Effect.gen(function* () {
+      const mark = Stream.make({ revision: Revision.make(3), changes: [] })
+      const watch = Layer.mock(Watch, {
+        changes: ({ from }) =>
+          Stream.concat(from === undefined ? mark : Stream.empty, Stream.fail(failure))
+      })
+      const { ask, url } = yield* Effect.provide(servedGateway(), [
+        watch,
+        Layer.mock(KvStore, {}),
+        Layer.mock(Leases, {})
+      ])
+      yield* Effect.promise(async () => {
+        const headers = { authorization: `Bearer ${token}` }
+        const text = await (await fetch(`${url}/v1/watch`, { headers })).text()
+        expect(text).toBe('id: 3\nevent: mark\ndata: {"revision":3,"changes":[]}\n\n')
+        const resumed = await ask("GET /v1/watch", undefined, { "last-event-id": "3" })
+        expect(refusalOf(resumed)).toBe(refusal)
+      })
+    })
+)
 
 describe("with conditional requests to the HTTP gateway", () => {
   // R stands for the key's revision. The flags say whether the condition holds with and without the key.
