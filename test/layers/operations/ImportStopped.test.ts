@@ -4,6 +4,7 @@ import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
 import { Failure, importKeys, KvStore, runProcedure } from "../../../src/client.ts"
 import { NotLeader } from "../../../src/domain/engine/Errors.ts"
+import { AccessDenied } from "../../../src/domain/grants/Errors.ts"
 import { quietNode } from "../../support/QuietNode.ts"
 
 const stopOf = Effect.fnUntraced(function* (text: string) {
@@ -31,4 +32,17 @@ it.effect(
       }
       expect([bad.cause, outage.cause].map(Failure.mayRepeatIdempotent)).toEqual([false, true])
     }).pipe(Effect.provide(quietNode()))
+)
+
+it.effect("a denied import advises a change of the input or the rights before another try", () =>
+  Effect.gen(function* () {
+    const denial = new AccessDenied({ reason: "prefix", name: "billing", missing: "billing/" })
+    const { message } = yield* Effect.updateService(
+      stopOf('{"key":"a","value":"1"}\n'),
+      KvStore,
+      (store) => ({ ...store, txn: () => Effect.fail(denial) as never })
+    )
+    expect(message).toContain(denial.message)
+    expect(message).toMatch(/denied again until you change the input or the client's rights/)
+  }).pipe(Effect.provide(quietNode()))
 )
