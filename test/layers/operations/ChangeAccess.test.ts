@@ -26,6 +26,7 @@ import {
   runProcedure,
   Watch
 } from "../../../src/index.ts"
+import * as LocksLive from "../../../src/layers/locks/LocksLive.ts"
 import { LevelLimit } from "../../../src/services/administration/LevelLimit.ts"
 import { kek } from "../../support/MemoryNode.ts"
 import { temporaryDirectory } from "../../support/ProcessSealog.ts"
@@ -63,6 +64,24 @@ const outcomeOf = <A, E extends { readonly _tag: string }, R>(effect: Effect.Eff
 
 const pastOf = (prefix: string, from: Revision) =>
   outcomeOf(Watch.use(({ changes }) => Stream.runHead(changes({ span: spanOf(prefix), from }))))
+
+it.live("a lock that a narrowing strands passes on when the program's other lock ends", () =>
+  Effect.gen(function* () {
+    const { change, connect } = yield* started()
+    const team = yield* connect("team", { role: "write", prefix: ["a/", "b/"] })
+    const other = yield* connect("other", { role: "write", prefix: "b/" })
+    // This lease outlives the test, so only its revocation frees the lock.
+    const locks = yield* team(Layer.build(LocksLive.layer({ ttl: "1 hour" })))
+    const narrow = change("team", { role: "write", prefix: "a/" })
+    yield* narrow.pipe(
+      LocksLive.withLock("b/job"),
+      LocksLive.withLock("a/long"),
+      Effect.provideContext(locks)
+    )
+    const next = LocksLive.withLock(Effect.succeed("held"), "b/job")
+    expect(yield* other(Effect.provide(next, LocksLive.layer()))).toBe("held")
+  }).pipe(Effect.provide(quiet))
+)
 
 it.live("a change ends only what the new rights forbid", () =>
   Effect.gen(function* () {
