@@ -5,10 +5,10 @@ import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as TemporaryDirectory from "../scripts/processes/TemporaryDirectory.ts"
 import type { NodeName } from "../src/domain/Ids.ts"
-import * as KekProviderMemory from "../src/layers/encryption/KekProviderMemory.ts"
+import * as KekProviderMemory from "../src/layers/encryption/keys/KekProviderMemory.ts"
 import * as Sealog from "../src/layers/node/Sealog.ts"
 import { NodeStatus } from "../src/services/node/NodeStatus.ts"
-import { KvStore } from "../src/services/requests/KvStore.ts"
+import { KvStore } from "../src/services/store/KvStore.ts"
 
 /** `plain` encrypts nothing. `sealed` encrypts values, key names and the log from the start. */
 export type Mode = "plain" | "sealed"

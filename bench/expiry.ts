@@ -13,7 +13,7 @@ import * as Flag from "effect/cli/Flag"
 import * as Effect from "effect/Effect"
 import * as References from "effect/References"
 import * as ScriptCommand from "../scripts/ScriptCommand.ts"
-import { KvSpan } from "../src/layers/program/KvParts.ts"
+import { KvSpan } from "../src/layers/library/values/KvParts.ts"
 import { Latencies } from "./Latencies.ts"
 import * as Node from "./Node.ts"
 

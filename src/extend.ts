@@ -17,11 +17,11 @@ export * as NodeWithParts from "./layers/node/NodeWithParts.ts"
 // ── The keystore: the data keys (DEKs) of a node, in memory ──────────────────────────────────────
 
 /** Proves that a node can use an encryption key, without revealing that key. */
-export * as CapabilityProof from "./domain/capability/Proof.ts"
+export * as CapabilityProof from "./domain/encryption/capability/Proof.ts"
 /** A data key (DEK). Code can encrypt with it, but printing it does not reveal its bytes. */
 export { DataKey, type DataKeyIdentity, keyBytes } from "./domain/encryption/DataKey.ts"
 /** The default `Keystore`, which decrypts the DEKs with the KEK from your `KekProvider`. */
-export * as KeystoreLive from "./layers/encryption/KeystoreLive.ts"
+export * as KeystoreLive from "./layers/encryption/keys/KeystoreLive.ts"
 /** Random bytes from the operating system, which `KeystoreLive` requires. */
 export * as CsprngNode from "./layers/node/CsprngNode.ts"
 export { type FileKey, Keystore, type NewKey } from "./services/encryption/Keystore.ts"
@@ -29,27 +29,27 @@ export { type FileKey, Keystore, type NewKey } from "./services/encryption/Keyst
 // ── The quiescence barrier: blocks writes during the cutover ─────────────────────────────────────
 
 /** The default `QuiescenceBarrier`, which keeps its state in memory. */
-export * as QuiescenceBarrierLive from "./layers/cutover/QuiescenceBarrierLive.ts"
-export { QuiescenceBarrier } from "./services/cutover/QuiescenceBarrier.ts"
+export * as QuiescenceBarrierLive from "./layers/encryption/cutover/QuiescenceBarrierLive.ts"
+export { QuiescenceBarrier } from "./services/encryption/QuiescenceBarrier.ts"
 
 // ── The wrap flag: says whether new entries are to be sealed ─────────────────────────────────────
 
 /** The default `WrapFlag`, which is a variable in memory. */
-export * as WrapFlagLive from "./layers/cutover/WrapFlagLive.ts"
-export { WrapFlag, type WrapFlagCause } from "./services/cutover/WrapFlag.ts"
+export * as WrapFlagLive from "./layers/encryption/cutover/WrapFlagLive.ts"
+export { WrapFlag, type WrapFlagCause } from "./services/encryption/WrapFlag.ts"
 
 // ── The sidecar: the replicated encryption state, as this node has applied it ────────────────────
 
 /** The default `Sidecar`, which reads the encryption state from the node's applied state. */
-export * as SidecarLive from "./layers/engine/SidecarLive.ts"
-export { type AppliedEncryption, Sidecar } from "./services/engine/Sidecar.ts"
+export * as SidecarLive from "./layers/replication/engine/SidecarLive.ts"
+export { type AppliedEncryption, Sidecar } from "./services/replication/Sidecar.ts"
 
 // The compiler needs these names to write your `.d.ts` files when your code infers a type from a service.
 
-export type { KeyProof as InferredKeyProof } from "./domain/capability/CapabilityAnswer.ts"
-export type { AskedKey as InferredAskedKey } from "./domain/capability/Challenge.ts"
-export type { Subject as InferredProofSubject } from "./domain/capability/Proof.ts"
-export type { Barrier as InferredBarrier } from "./domain/cutover/Barrier.ts"
+export type { KeyProof as InferredKeyProof } from "./domain/encryption/capability/CapabilityAnswer.ts"
+export type { AskedKey as InferredAskedKey } from "./domain/encryption/capability/Challenge.ts"
+export type { Subject as InferredProofSubject } from "./domain/encryption/capability/Proof.ts"
+export type { Barrier as InferredBarrier } from "./domain/encryption/cutover/Barrier.ts"
 export type { EnvelopeRefused as InferredEnvelopeRefused } from "./domain/encryption/Errors.ts"
 export type {
   SidecarState as InferredSidecarState,

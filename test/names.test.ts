@@ -3,7 +3,7 @@ import { globSync, readFileSync } from "node:fs"
 import { join } from "node:path"
 import { describe, expect, it } from "vitest"
 import * as Flags from "../src/layers/command/Flags.ts"
-import * as Statements from "../src/layers/database-log/Statements.ts"
+import * as Statements from "../src/layers/replication/postgres/Statements.ts"
 import { commandsAt } from "./support/GeneratedReference.ts"
 
 const root = join(import.meta.dirname, "..")

@@ -2,7 +2,7 @@
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
-import type { KvStore } from "../../src/services/requests/KvStore.ts"
+import type { KvStore } from "../../src/services/store/KvStore.ts"
 import { seededNumbers } from "../../test/support/SeededNumbers.ts"
 import type { Measured } from "./Side.ts"
 

@@ -5,8 +5,8 @@ import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import type { Endpoint } from "../../src/domain/Endpoint.ts"
 import * as Limits from "../../src/domain/Limits.ts"
-import { KvStore } from "../../src/services/requests/KvStore.ts"
-import { Watch } from "../../src/services/requests/Watch.ts"
+import { KvStore } from "../../src/services/store/KvStore.ts"
+import { Watch } from "../../src/services/store/Watch.ts"
 import { clientAt } from "./SealogCluster.ts"
 
 const least = Limits.historyBytesMin / Limits.mebibyte

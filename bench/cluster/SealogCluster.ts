@@ -9,7 +9,7 @@ import * as PlainClient from "../../scripts/processes/PlainClient.ts"
 import * as TemporaryDirectory from "../../scripts/processes/TemporaryDirectory.ts"
 import * as Endpoint from "../../src/domain/Endpoint.ts"
 import * as SealogClient from "../../src/layers/client/SealogClient.ts"
-import { KvStore } from "../../src/services/requests/KvStore.ts"
+import { KvStore } from "../../src/services/store/KvStore.ts"
 
 export const names = ["n1", "n2", "n3"]
 

@@ -10,7 +10,7 @@ import type * as Scope from "effect/Scope"
 import * as Stream from "effect/Stream"
 import * as NodeProcess from "../../scripts/processes/NodeProcess.ts"
 import * as Sealog from "../../src/client.ts"
-import * as AccessFile from "../../src/domain/access/AccessFile.ts"
+import * as AccessFile from "../../src/domain/membership/access/AccessFile.ts"
 import * as Fleet from "../Fleet.ts"
 
 type Call = Effect.Effect<unknown, Error, Scope.Scope>

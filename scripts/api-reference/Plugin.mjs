@@ -154,6 +154,8 @@ function typesIn(context, node) {
   if (!TypeScript.isTypeReferenceNode(node) || TypeScript.isConstTypeReference(node)) return types
   const symbol = context.resolveAliasedSymbol(context.expectSymbolAtLocation(node.typeName))
   // The types of the Raft core appear in some signatures, but only a node handles them.
-  const isRaft = symbol.declarations[0].getSourceFile().fileName.includes("/domain/raft/")
+  const isRaft = symbol.declarations[0]
+    .getSourceFile()
+    .fileName.includes("/domain/replication/raft/")
   return symbol.flags & (Interface | TypeAlias) && !isRaft ? [symbol, ...types] : types
 }

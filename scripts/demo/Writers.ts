@@ -9,11 +9,11 @@ import { performance } from "node:perf_hooks"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
-import * as FailureMeaning from "../../src/domain/api/FailureMeaning.ts"
 import * as Endpoint from "../../src/domain/Endpoint.ts"
+import * as FailureMeaning from "../../src/domain/server/api/FailureMeaning.ts"
 import * as RpcClientSocket from "../../src/layers/client/RpcClientSocket.ts"
 import * as SealogClient from "../../src/layers/client/SealogClient.ts"
-import { KvStore } from "../../src/services/requests/KvStore.ts"
+import { KvStore } from "../../src/services/store/KvStore.ts"
 
 export interface Acknowledged {
   readonly key: string

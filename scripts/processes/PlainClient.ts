@@ -3,12 +3,12 @@
  * resent if it may have been applied. So the caller sees the failures that `SealogClient` would hide.
  */
 import * as Effect from "effect/Effect"
-import * as Command from "../../src/domain/kv/Command.ts"
-import * as Txn from "../../src/domain/kv/Txn.ts"
-import type { SessionId } from "../../src/domain/log/Request.ts"
+import type { SessionId } from "../../src/domain/replication/log/Request.ts"
+import * as Command from "../../src/domain/store/kv/Command.ts"
+import * as Txn from "../../src/domain/store/kv/Txn.ts"
+import { unlessRefused } from "../../src/layers/base/calls/WriteMethods.ts"
 import * as RpcClientSocket from "../../src/layers/client/RpcClientSocket.ts"
-import { unlessRefused } from "../../src/layers/decorators/WriteMethods.ts"
-import type { TxnOptions, WriteOptions } from "../../src/services/requests/KvStore.ts"
+import type { TxnOptions, WriteOptions } from "../../src/services/store/KvStore.ts"
 
 const bytesOf = (text: string | Uint8Array) =>
   typeof text === "string" ? new TextEncoder().encode(text) : text

@@ -12,7 +12,7 @@ import type * as Redacted from "effect/Redacted"
 import * as Endpoint from "../../src/domain/Endpoint.ts"
 import type * as RpcClientSocket from "../../src/layers/client/RpcClientSocket.ts"
 import * as SealogClient from "../../src/layers/client/SealogClient.ts"
-import { KvStore } from "../../src/services/requests/KvStore.ts"
+import { KvStore } from "../../src/services/store/KvStore.ts"
 import { hangMillis } from "./HangGuard.ts"
 
 /** The revisions that one client's writes received, and the waiter, if any, for more of them. */

@@ -3,11 +3,11 @@
  *
  * Prints each failed or skipped stanza with its file, line and reason. The last line is
  * `files N passed, stanzas N passed, N failed, N skipped`. The exit code is 0 only if there were stanzas and
- * none failed. Proof: `test/domain/raft/interop/Script.test.ts`, `etcd.test.ts`.
+ * none failed. Proof: `test/domain/replication/raft/interop/Script.test.ts`, `etcd.test.ts`.
  */
 import * as Config from "effect/Config"
 import * as Flag from "effect/cli/Flag"
-import * as Folder from "../../test/domain/raft/interop/Folder.ts"
+import * as Folder from "../../test/domain/replication/raft/interop/Folder.ts"
 import * as ScriptCommand from "../ScriptCommand.ts"
 
 const values = await ScriptCommand.parse("interop", {

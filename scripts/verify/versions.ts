@@ -34,11 +34,11 @@ const sets: Readonly<Record<string, ReadonlyArray<string>>> = {
 
 /** The tests of what an embedding program uses. The command is left out: it bundles its own `effect`. */
 const tests = [
-  ...["examples/", "package/Package", "layers/node/", "layers/cutover/Cutover.test"],
-  ...["layers/requests/Replica", "layers/requests/KvStore", "layers/storage/LmdbStores"],
-  "layers/encryption/EncryptionAdmin.test",
-  ...["layers/program/", "layers/locks/", "layers/effect-cluster/"],
-  "layers/database-log/"
+  ...["examples/", "package/Package", "layers/node/", "layers/encryption/cutover/Cutover.test"],
+  ...["layers/store/Replica", "layers/store/KvStore", "layers/storage/LmdbStores"],
+  "layers/encryption/keys/EncryptionAdmin.test",
+  ...["layers/library/values/", "layers/library/locks/", "layers/library/effect-cluster/"],
+  "layers/replication/postgres/"
 ].map((name) => `test/${name}`)
 const notCopied = /^(node_modules|dist|data|coverage|\.git|\.setup-lock)$/
 

@@ -5,7 +5,7 @@
  * Numbers on disk and on the wire are big-endian. 64-bit numbers are held as JavaScript numbers, and every
  * decoder rejects a value above 2^53 − 1, so arithmetic on them is exact.
  *
- * Proof: `test/domain/log/LocalRecord.test.ts`.
+ * Proof: `test/domain/replication/log/LocalRecord.test.ts`.
  */
 import * as Schema from "effect/Schema"
 

@@ -1,7 +1,7 @@
 /**
  * Assertions for invariants. A broken invariant is a bug, so it becomes a defect and stops the node.
  *
- * Proof: `test/domain/raft/Log.test.ts`.
+ * Proof: `test/domain/replication/raft/Log.test.ts`.
  */
 import * as MemoryShortage from "./MemoryShortage.ts"
 

@@ -5,7 +5,7 @@
  * limit: a replica would halt at an entry that an older release accepted. Raise such a limit only after every
  * member supports the new value. The dependencies between the limits are asserted when this module is loaded.
  *
- * Proof: `test/domain/kv/Command.test.ts`, `test/domain/session/SessionTable.test.ts`.
+ * Proof: `test/domain/store/kv/Command.test.ts`, `test/domain/store/session/SessionTable.test.ts`.
  */
 import { invariant } from "./Invariant.ts"
 

@@ -1,10 +1,10 @@
 /** Compares random lists, page by page and in both directions, with a sorted map (SPEC §7). */
 import { expect } from "@effect/vitest"
 import * as Effect from "effect/Effect"
-import type { Source } from "../../src/layers/decorators/RangeOrder.ts"
-import * as Kv from "../../src/layers/program/Kv.ts"
-import { KvOperation } from "../../src/layers/program/KvParts.ts"
-import { KvStore, type TxnOptions } from "../../src/services/requests/KvStore.ts"
+import type { Source } from "../../src/layers/base/calls/RangeOrder.ts"
+import * as Kv from "../../src/layers/library/values/Kv.ts"
+import { KvOperation } from "../../src/layers/library/values/KvParts.ts"
+import { KvStore, type TxnOptions } from "../../src/services/store/KvStore.ts"
 import { type SeededNumbers, seededNumbers } from "../support/SeededNumbers.ts"
 
 const seed = Number(process.env.CONTRACT_SEED ?? 1)

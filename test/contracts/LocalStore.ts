@@ -12,7 +12,7 @@ import type {
   NodeName,
   OpeningId
 } from "../../src/domain/Ids.ts"
-import type { LocalRecord } from "../../src/domain/log/LocalRecord.ts"
+import type { LocalRecord } from "../../src/domain/replication/log/LocalRecord.ts"
 import { LocalStore } from "../../src/services/storage/LocalStore.ts"
 import { RaftLogStore } from "../../src/services/storage/RaftLogStore.ts"
 import type { MakeStores } from "./Stores.ts"

@@ -4,7 +4,7 @@
 import { describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import type { LogIndex, StateGeneration, Term } from "../../src/domain/Ids.ts"
-import type { Entry } from "../../src/domain/raft/Entry.ts"
+import type { Entry } from "../../src/domain/replication/raft/Entry.ts"
 import { RaftLogStore } from "../../src/services/storage/RaftLogStore.ts"
 import { StateStore } from "../../src/services/storage/StateStore.ts"
 import type { MakeStores } from "./Stores.ts"

@@ -2,8 +2,8 @@
 import { describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
-import * as FailureMeaning from "../../src/domain/api/FailureMeaning.ts"
-import type { SuccessOf } from "../../src/domain/api/Operations.ts"
+import * as FailureMeaning from "../../src/domain/server/api/FailureMeaning.ts"
+import type { SuccessOf } from "../../src/domain/server/api/Operations.ts"
 import type {
   EncryptionAdmin,
   RotateRequest

@@ -1,10 +1,10 @@
 /** What every layer of `SeatStore` guarantees (SPEC §25). Each case gets a new log. */
 import { expect } from "@effect/vitest"
 import * as Effect from "effect/Effect"
-import * as Seat from "../../src/domain/database-log/Seat.ts"
-import * as SeatTurn from "../../src/layers/database-log/SeatTurn.ts"
-import { SeatStore } from "../../src/services/database-log/SeatStore.ts"
-import { SharedLog } from "../../src/services/database-log/SharedLog.ts"
+import * as Seat from "../../src/domain/replication/postgres/Seat.ts"
+import * as SeatTurn from "../../src/layers/replication/postgres/SeatTurn.ts"
+import { SeatStore } from "../../src/services/replication/SeatStore.ts"
+import { SharedLog } from "../../src/services/replication/SharedLog.ts"
 
 const [one, other] = ["a", "b"].map((digit) => digit.repeat(2 * Seat.holderBytes))
 

@@ -8,10 +8,10 @@
 import { assert } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
-import { nextTerm } from "../../src/domain/database-log/NextTerm.ts"
 import type { Term } from "../../src/domain/Ids.ts"
-import type { Entry } from "../../src/domain/raft/Entry.ts"
-import type { Append, Lead } from "../../src/services/database-log/SharedLog.ts"
+import { nextTerm } from "../../src/domain/replication/postgres/NextTerm.ts"
+import type { Entry } from "../../src/domain/replication/raft/Entry.ts"
+import type { Append, Lead } from "../../src/services/replication/SharedLog.ts"
 import { type SeededNumbers, seededNumbers } from "../support/SeededNumbers.ts"
 import {
   answered,

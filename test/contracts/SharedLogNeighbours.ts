@@ -2,7 +2,7 @@
 import { assert } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
-import { moving } from "../../src/services/database-log/SharedLog.ts"
+import { moving } from "../../src/services/replication/SharedLog.ts"
 import {
   at,
   begin,

@@ -1,11 +1,11 @@
 /** Fixtures for the tests of `SharedLog`: a database, and processes that lead a log and append to it. */
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
-import type { SharedLogUnavailable } from "../../src/domain/database-log/Errors.ts"
 import type { LogIndex, Term } from "../../src/domain/Ids.ts"
-import type { Entry, EntryKind } from "../../src/domain/raft/Entry.ts"
-import type { Position } from "../../src/domain/raft/Position.ts"
-import type { Append, Lead, SharedLog } from "../../src/services/database-log/SharedLog.ts"
+import type { SharedLogUnavailable } from "../../src/domain/replication/postgres/Errors.ts"
+import type { Entry, EntryKind } from "../../src/domain/replication/raft/Entry.ts"
+import type { Position } from "../../src/domain/replication/raft/Position.ts"
+import type { Append, Lead, SharedLog } from "../../src/services/replication/SharedLog.ts"
 
 export type Log = SharedLog["Service"]
 

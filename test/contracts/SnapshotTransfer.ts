@@ -10,8 +10,8 @@ import * as Scope from "effect/Scope"
 import * as Stream from "effect/Stream"
 import type { LogIndex, MemberId, Term } from "../../src/domain/Ids.ts"
 import * as Limits from "../../src/domain/Limits.ts"
-import * as Membership from "../../src/domain/raft/Membership.ts"
-import type { InstallSnapshot } from "../../src/domain/raft/Message.ts"
+import * as Membership from "../../src/domain/replication/raft/Membership.ts"
+import type { InstallSnapshot } from "../../src/domain/replication/raft/Message.ts"
 import { numbered, type Open, type Post, until } from "./Transport.ts"
 
 export const installSnapshot = (from: number, to: number): InstallSnapshot => ({

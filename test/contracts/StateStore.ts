@@ -2,7 +2,7 @@
 
 import { describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
-import type { KeyRange, StateReader } from "../../src/domain/state/StateTransaction.ts"
+import type { KeyRange, StateReader } from "../../src/domain/storage/StateTransaction.ts"
 import { StateStore } from "../../src/services/storage/StateStore.ts"
 import * as Awkward from "../support/AwkwardData.ts"
 import { seededNumbers } from "../support/SeededNumbers.ts"

@@ -3,8 +3,8 @@ import { describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
 import type { LogIndex, MemberId, Term } from "../../src/domain/Ids.ts"
-import type { Message } from "../../src/domain/raft/Message.ts"
-import type { Receiver, Transport } from "../../src/services/peer/Transport.ts"
+import type { Message } from "../../src/domain/replication/raft/Message.ts"
+import type { Receiver, Transport } from "../../src/services/replication/Transport.ts"
 import { until } from "../support/Sockets.ts"
 
 export { until }

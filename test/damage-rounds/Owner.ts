@@ -5,8 +5,8 @@
 import * as Effect from "effect/Effect"
 import type { Client } from "../../scripts/processes/PlainClient.ts"
 import type { Revision } from "../../src/domain/Ids.ts"
-import type { StoredValue } from "../../src/domain/machine/ValueStore.ts"
-import type { KvStore } from "../../src/services/requests/KvStore.ts"
+import type { StoredValue } from "../../src/domain/store/machine/ValueStore.ts"
+import type { KvStore } from "../../src/services/store/KvStore.ts"
 import type { SeededNumbers } from "../support/SeededNumbers.ts"
 
 const keyCount = 300

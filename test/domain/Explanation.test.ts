@@ -1,24 +1,27 @@
 /** An error that quotes a damage keeps the whole finding, and replaces only the advice. */
 
 import { describe, expect, it } from "vitest"
-import { asApplyFailure, thrownByMachine } from "../../src/domain/apply/ApplyErrorMapping.ts"
-import { damageAdvice, RecordCorrupted } from "../../src/domain/bytes/Errors.ts"
+import { damageAdvice, RecordCorrupted } from "../../src/domain/base/bytes/Errors.ts"
 import * as Explanation from "../../src/domain/Explanation.ts"
 import * as Encryption from "../../src/domain/encryption/Errors.ts"
-import { remedyOf } from "../../src/domain/engine/Candidacy.ts"
 import { GroupId, LogIndex, NodeName } from "../../src/domain/Ids.ts"
 import { InvariantViolated } from "../../src/domain/Invariant.ts"
-import * as DamageHalt from "../../src/domain/integrity/DamageHalt.ts"
-import { rebuildAdvice, recoverAdvice } from "../../src/domain/integrity/Mark.ts"
-import { FileDamaged } from "../../src/domain/integrity/StateDamage.ts"
-import { ValueCorrupted } from "../../src/domain/kv/Errors.ts"
-import { LogCorrupted, LogWriteFailure } from "../../src/domain/log/Errors.ts"
 import * as RescueAdvice from "../../src/domain/RescueAdvice.ts"
-import type { Entry } from "../../src/domain/raft/Entry.ts"
-import { StateDamaged } from "../../src/domain/snapshot/Errors.ts"
-import { AppliedIndexOutsideLog, StateWriteFailure } from "../../src/domain/state/Errors.ts"
+import {
+  asApplyFailure,
+  thrownByMachine
+} from "../../src/domain/replication/apply/ApplyErrorMapping.ts"
+import { remedyOf } from "../../src/domain/replication/engine/Candidacy.ts"
+import * as DamageHalt from "../../src/domain/replication/integrity/DamageHalt.ts"
+import { rebuildAdvice, recoverAdvice } from "../../src/domain/replication/integrity/Mark.ts"
+import { FileDamaged } from "../../src/domain/replication/integrity/StateDamage.ts"
+import { LogCorrupted, LogWriteFailure } from "../../src/domain/replication/log/Errors.ts"
+import type { Entry } from "../../src/domain/replication/raft/Entry.ts"
+import { StateDamaged } from "../../src/domain/replication/snapshot/Errors.ts"
+import { AppliedIndexOutsideLog, StateWriteFailure } from "../../src/domain/storage/Errors.ts"
+import { ValueCorrupted } from "../../src/domain/store/kv/Errors.ts"
 import { NodeHalted } from "../../src/layers/node/NodeHalted.ts"
-import { RecoveryIncomplete } from "../../src/layers/operations/Recovery.ts"
+import { RecoveryIncomplete } from "../../src/layers/node/restore/Recovery.ts"
 
 const groupId = GroupId.make(0)
 const record = new RecordCorrupted({ record: "names", groupId, reason: "missing" })

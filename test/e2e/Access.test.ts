@@ -9,7 +9,7 @@ import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
 import * as PlainClient from "../../scripts/processes/PlainClient.ts"
 import * as Quiet from "../../scripts/processes/Quiet.ts"
-import * as AccessFile from "../../src/domain/access/AccessFile.ts"
+import * as AccessFile from "../../src/domain/membership/access/AccessFile.ts"
 import * as ProcessCluster from "../support/ProcessCluster.ts"
 import {
   assertRefused,

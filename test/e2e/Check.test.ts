@@ -4,7 +4,7 @@ import { join } from "node:path"
 import { expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import { atLevel } from "../../scripts/processes/NodeProcess.ts"
-import * as Level from "../../src/domain/level/Level.ts"
+import * as Level from "../../src/domain/membership/level/Level.ts"
 import * as ProcessCluster from "../support/ProcessCluster.ts"
 import * as Process from "../support/ProcessSealog.ts"
 

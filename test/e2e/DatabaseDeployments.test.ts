@@ -4,7 +4,7 @@ import { describe, expect } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as PlainClient from "../../scripts/processes/PlainClient.ts"
 import * as Endpoint from "../../src/domain/Endpoint.ts"
-import * as Level from "../../src/domain/level/Level.ts"
+import * as Level from "../../src/domain/membership/level/Level.ts"
 import { fresh, type Instance, it } from "../support/DatabaseService.ts"
 import * as Process from "../support/ProcessSealog.ts"
 

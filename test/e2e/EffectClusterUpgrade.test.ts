@@ -3,7 +3,7 @@ import { join } from "node:path"
 import { expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as ReleasedPrograms from "../../scripts/processes/ReleasedPrograms.ts"
-import { decodeJson } from "../../src/layers/effect-cluster/Records.ts"
+import { decodeJson } from "../../src/layers/library/effect-cluster/Records.ts"
 import * as Application from "../workflow-rounds/Application.ts"
 import * as Verdict from "../workflow-rounds/Verdict.ts"
 

@@ -18,9 +18,9 @@ import type {
   OpeningId
 } from "../../src/domain/Ids.ts"
 import * as Limits from "../../src/domain/Limits.ts"
-import * as Level from "../../src/domain/level/Level.ts"
-import * as Frame from "../../src/domain/peer/Frame.ts"
-import * as Handshake from "../../src/domain/peer/Handshake.ts"
+import * as Level from "../../src/domain/membership/level/Level.ts"
+import * as Frame from "../../src/domain/replication/peer/Frame.ts"
+import * as Handshake from "../../src/domain/replication/peer/Handshake.ts"
 import { mutated } from "../fuzz/Mutation.ts"
 import { conversation, memoryOf, recorded, socketsOf } from "../support/HostileSockets.ts"
 import * as ProcessCluster from "../support/ProcessCluster.ts"

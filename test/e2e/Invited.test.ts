@@ -5,7 +5,7 @@ import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
 import { atLevel } from "../../scripts/processes/NodeProcess.ts"
 import * as Quiet from "../../scripts/processes/Quiet.ts"
-import * as Level from "../../src/domain/level/Level.ts"
+import * as Level from "../../src/domain/membership/level/Level.ts"
 import * as ProcessCluster from "../support/ProcessCluster.ts"
 import { assertRefused, json, sealog, stop } from "../support/ProcessSealog.ts"
 

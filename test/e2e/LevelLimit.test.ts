@@ -5,7 +5,7 @@
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import { atLevel, type Launch } from "../../scripts/processes/NodeProcess.ts"
-import * as Level from "../../src/domain/level/Level.ts"
+import * as Level from "../../src/domain/membership/level/Level.ts"
 import * as Process from "../support/ProcessSealog.ts"
 
 describe("`upgrade finish`", () => {

@@ -1,11 +1,11 @@
 /**
  * SPEC §18: rotates both DEKs on the command line in each phase, and reads everything back after a restart.
- * For three nodes, see `test/layers/encryption/DekRotationCluster.test.ts`.
+ * For three nodes, see `test/layers/encryption/keys/DekRotationCluster.test.ts`.
  */
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as PlainClient from "../../scripts/processes/PlainClient.ts"
-import type { KeyStatus as Key } from "../../src/domain/api/AdminApi.ts"
+import type { KeyStatus as Key } from "../../src/domain/server/api/AdminApi.ts"
 import * as Process from "../support/ProcessSealog.ts"
 
 type KeyStatus = typeof Key.Type

@@ -6,7 +6,7 @@ import { assert, describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
 import { atLevel } from "../../scripts/processes/NodeProcess.ts"
-import * as Level from "../../src/domain/level/Level.ts"
+import * as Level from "../../src/domain/membership/level/Level.ts"
 import * as ProcessCluster from "../support/ProcessCluster.ts"
 import {
   assertRefused,

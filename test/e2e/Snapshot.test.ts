@@ -10,8 +10,8 @@ import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import { answered } from "../../scripts/processes/Asking.ts"
 import { inPlaintext } from "../../scripts/processes/NodeProcess.ts"
-import { SnapshotSaver } from "../../src/services/engine/SnapshotSaver.ts"
-import { KvStore } from "../../src/services/requests/KvStore.ts"
+import { SnapshotSaver } from "../../src/services/replication/SnapshotSaver.ts"
+import { KvStore } from "../../src/services/store/KvStore.ts"
 import * as ProcessCluster from "../support/ProcessCluster.ts"
 import {
   assertRefused,

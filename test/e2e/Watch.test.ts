@@ -17,10 +17,10 @@ import { inPlaintext } from "../../scripts/processes/NodeProcess.ts"
 import * as PlainClient from "../../scripts/processes/PlainClient.ts"
 import * as TemporaryDirectory from "../../scripts/processes/TemporaryDirectory.ts"
 import * as Endpoint from "../../src/domain/Endpoint.ts"
-import * as Span from "../../src/domain/kv/Span.ts"
+import * as Span from "../../src/domain/store/kv/Span.ts"
 import * as SealogClient from "../../src/layers/client/SealogClient.ts"
-import { KvStore } from "../../src/services/requests/KvStore.ts"
-import { Watch } from "../../src/services/requests/Watch.ts"
+import { KvStore } from "../../src/services/store/KvStore.ts"
+import { Watch } from "../../src/services/store/Watch.ts"
 import * as Process from "../support/ProcessSealog.ts"
 
 const names = ["n1", "n2", "n3"]

@@ -6,7 +6,7 @@
  */
 import type { LogIndex } from "../../src/domain/Ids.ts"
 import { invariant } from "../../src/domain/Invariant.ts"
-import type { AppendResponse } from "../../src/domain/raft/Message.ts"
+import type { AppendResponse } from "../../src/domain/replication/raft/Message.ts"
 import { type Budget, budgetNames } from "./Bounds.ts"
 import type { Action } from "./NodeInput.ts"
 import type { NodeState, NodeStates, Packet, Step } from "./NodeStates.ts"

@@ -1,7 +1,7 @@
 /** A fingerprint must omit nothing that influences a node, because an omission would silently hide states. */
 import { assert, describe, it } from "@effect/vitest"
+import { Counters } from "../../src/domain/base/telemetry/Counters.ts"
 import type { LogIndex } from "../../src/domain/Ids.ts"
-import { Counters } from "../../src/domain/telemetry/Counters.ts"
 import * as Callback from "../spec/Callback.ts"
 import * as Founding from "../spec/CoreFounding.ts"
 import { CoreNode } from "../spec/CoreNode.ts"

@@ -1,6 +1,6 @@
 /** The moves that the search tries in every state. */
 
-import * as Machine from "../../src/domain/cutover/CutoverMachine.ts"
+import * as Machine from "../../src/domain/encryption/cutover/CutoverMachine.ts"
 import { ids } from "../spec/CoreFounding.ts"
 import { mayBeInLog } from "../support/CutoverStates.ts"
 import type { Bounds, Budget } from "./Bounds.ts"

@@ -1,11 +1,11 @@
 /** The inputs of one real node, and how the node processes each of them. */
 
-import type { ReplicatedState } from "../../src/domain/apply/ReplicatedState.ts"
-import * as Barrier from "../../src/domain/cutover/Barrier.ts"
+import * as Barrier from "../../src/domain/encryption/cutover/Barrier.ts"
 import type { LogIndex, MemberId } from "../../src/domain/Ids.ts"
-import { LagTrend } from "../../src/domain/raft/LagTrend.ts"
-import type { Message } from "../../src/domain/raft/Message.ts"
-import type { State } from "../../src/domain/raft/State.ts"
+import type { ReplicatedState } from "../../src/domain/replication/apply/ReplicatedState.ts"
+import { LagTrend } from "../../src/domain/replication/raft/LagTrend.ts"
+import type { Message } from "../../src/domain/replication/raft/Message.ts"
+import type { State } from "../../src/domain/replication/raft/State.ts"
 import * as Founding from "../spec/CoreFounding.ts"
 import type { CoreNode } from "../spec/CoreNode.ts"
 import { mayBeInLog } from "../support/CutoverStates.ts"

@@ -5,9 +5,9 @@
  * for each pair of a node state and an input, and the search looks the result up afterwards. Each step runs
  * on a node that is rebuilt from its fingerprint, so nothing outside the fingerprint can influence it.
  */
-import type { CutoverState } from "../../src/domain/cutover/CutoverMachine.ts"
+import type { CutoverState } from "../../src/domain/encryption/cutover/CutoverMachine.ts"
 import type { LogIndex } from "../../src/domain/Ids.ts"
-import type { Message } from "../../src/domain/raft/Message.ts"
+import type { Message } from "../../src/domain/replication/raft/Message.ts"
 import * as Founding from "../spec/CoreFounding.ts"
 import { CoreNode } from "../spec/CoreNode.ts"
 import type { NodeView } from "../spec/NodeView.ts"

@@ -1,8 +1,8 @@
 /** The real barrier transitions, without the waiting fibers and the clock of `QuiescenceBarrierLive`. */
 import * as Effect from "effect/Effect"
-import * as Barrier from "../../src/domain/cutover/Barrier.ts"
+import * as Barrier from "../../src/domain/encryption/cutover/Barrier.ts"
 import type { Term } from "../../src/domain/Ids.ts"
-import type { QuiescenceBarrier } from "../../src/services/cutover/QuiescenceBarrier.ts"
+import type { QuiescenceBarrier } from "../../src/services/encryption/QuiescenceBarrier.ts"
 
 type Service = QuiescenceBarrier["Service"]
 

@@ -4,15 +4,16 @@
  * Each bug is planted in one of the default searches, which finds no violation without the bug. The append
  * guard hides the rules that back it up, so their bugs are planted in the search that has no guard.
  */
-import { Applier } from "../../src/domain/apply/Applier.ts"
-import type { ReplicatedState } from "../../src/domain/apply/ReplicatedState.ts"
-import * as Barrier from "../../src/domain/cutover/Barrier.ts"
-import * as Machine from "../../src/domain/cutover/CutoverMachine.ts"
-import { AppendGuard } from "../../src/domain/engine/AppendGuard.ts"
+
+import * as Barrier from "../../src/domain/encryption/cutover/Barrier.ts"
+import * as Machine from "../../src/domain/encryption/cutover/CutoverMachine.ts"
 import type { LogIndex, Term } from "../../src/domain/Ids.ts"
-import { Driver } from "../../src/layers/engine/Driver.ts"
-import type { Input } from "../../src/layers/engine/Input.ts"
-import type { Intake, Proposal } from "../../src/services/engine/RaftEngine.ts"
+import { Applier } from "../../src/domain/replication/apply/Applier.ts"
+import type { ReplicatedState } from "../../src/domain/replication/apply/ReplicatedState.ts"
+import { AppendGuard } from "../../src/domain/replication/engine/AppendGuard.ts"
+import { Driver } from "../../src/layers/replication/engine/Driver.ts"
+import type { Input } from "../../src/layers/replication/engine/Input.ts"
+import type { Intake, Proposal } from "../../src/services/replication/RaftEngine.ts"
 import { kindOf } from "../spec/CoreView.ts"
 import { type Planted, sound } from "../spec/Planted.ts"
 import type { Bounds, SearchName } from "./Bounds.ts"
@@ -176,7 +177,7 @@ export const bugs: Readonly<Record<string, Bug>> = {
   }),
   snapshotWithoutCutover: bug("write", "I6", withApplier(ApplierThatDropsCutover)),
 
-  // The Raft core (`src/domain/raft/PlantedBug.ts`).
+  // The Raft core (`src/domain/replication/raft/PlantedBug.ts`).
   votesTwice: bug("write", "I1", { raftBug: "votesTwice" }),
   appendsWithoutMatch: bug("threeTerms", "I2", { raftBug: "appendsWithoutMatch" }),
   cutsBehindAppend: bug("delay", "I4", { raftBug: "cutsBehindAppend" }),

@@ -2,7 +2,7 @@
  * The situations that a search must reach. A search that reaches none of them would satisfy every invariant,
  * so it fails if it misses a witness that its bounds allow.
  */
-import type { CutoverState } from "../../src/domain/cutover/CutoverMachine.ts"
+import type { CutoverState } from "../../src/domain/encryption/cutover/CutoverMachine.ts"
 import { viewOf } from "../spec/CoreView.ts"
 import type { NodeView } from "../spec/NodeView.ts"
 import type { Bounds } from "./Bounds.ts"

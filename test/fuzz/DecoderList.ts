@@ -35,13 +35,17 @@ export const decoders: ReadonlyArray<Decoder> = [
 
 /** Modules that match the test's pattern but are not fuzzed, each with the reason. */
 export const others: Readonly<Record<string, string>> = {
-  "domain/bytes/ByteReader.ts": "the cursor of all decoders, run by each of them",
-  "domain/bytes/CommandBody.ts": "the first two bytes of a command, read by each decoder of one",
-  "domain/api/TimeoutHeader.ts": "one call of Number, and any text gives a valid time-out",
-  "domain/access/CallerHeader.ts":
+  "domain/base/bytes/ByteReader.ts": "the cursor of all decoders, run by each of them",
+  "domain/base/bytes/CommandBody.ts":
+    "the first two bytes of a command, read by each decoder of one",
+  "domain/server/api/TimeoutHeader.ts": "one call of Number, and any text gives a valid time-out",
+  "domain/membership/access/CallerHeader.ts":
     "accepts any text: an unreadable header means an anonymous caller",
-  "domain/kv/KvMachine.ts": "hands a query to `kv/Command` and decodes nothing itself",
-  "domain/names/CheckedReader.ts": "hands each row to its table's check and decodes nothing itself",
-  "domain/names/NameNode.ts": "reads only authenticated nodes, and an id of a fixed length",
-  "domain/names/StateFile.ts": "its `lockedReader` passes rows on and decodes nothing itself"
+  "domain/store/kv/KvMachine.ts": "hands a query to `kv/Command` and decodes nothing itself",
+  "domain/encryption/names/CheckedReader.ts":
+    "hands each row to its table's check and decodes nothing itself",
+  "domain/encryption/names/NameNode.ts":
+    "reads only authenticated nodes, and an id of a fixed length",
+  "domain/encryption/names/StateFile.ts":
+    "its `lockedReader` passes rows on and decodes nothing itself"
 }

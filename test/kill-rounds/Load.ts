@@ -7,8 +7,8 @@
 import * as Effect from "effect/Effect"
 import * as Random from "effect/Random"
 import * as PlainClient from "../../scripts/processes/PlainClient.ts"
-import * as FailureMeaning from "../../src/domain/api/FailureMeaning.ts"
 import type { Endpoint } from "../../src/domain/Endpoint.ts"
+import * as FailureMeaning from "../../src/domain/server/api/FailureMeaning.ts"
 import type { Ledger, Value } from "./Ledger.ts"
 
 export interface LoadOptions {

@@ -9,7 +9,7 @@ import {
   Node,
   only,
   term
-} from "../domain/raft/support/Fixture.ts"
+} from "../domain/replication/raft/support/Fixture.ts"
 import { asInNode, electionTicksMax, Group, writesOf } from "./Group.ts"
 
 const vote = (from: number, inTerm: number, last = at(0, 0)) =>

@@ -1,8 +1,15 @@
 /** Raft cores with a node's options, on a network that a test can cut and that keeps the lost messages. */
-import * as MembershipChange from "../../src/domain/raft/MembershipChange.ts"
-import type { Message } from "../../src/domain/raft/Message.ts"
-import type { Proposed } from "../../src/domain/raft/Proposing.ts"
-import { draft, member, Node, type Start, settle, text } from "../domain/raft/support/Fixture.ts"
+import * as MembershipChange from "../../src/domain/replication/raft/MembershipChange.ts"
+import type { Message } from "../../src/domain/replication/raft/Message.ts"
+import type { Proposed } from "../../src/domain/replication/raft/Proposing.ts"
+import {
+  draft,
+  member,
+  Node,
+  type Start,
+  settle,
+  text
+} from "../domain/replication/raft/support/Fixture.ts"
 
 /** The options that `RaftEngineLive` sets and the fixture does not. */
 export const asInNode = { preVote: true, checkQuorum: true } as const

@@ -3,8 +3,8 @@
  * each bug.
  */
 import { expect, it } from "vitest"
-import * as Membership from "../../src/domain/raft/Membership.ts"
-import { draft, member, type Node, only } from "../domain/raft/support/Fixture.ts"
+import * as Membership from "../../src/domain/replication/raft/Membership.ts"
+import { draft, member, type Node, only } from "../domain/replication/raft/support/Fixture.ts"
 import { electionTicksMax, Group, proposeChange, writesOf } from "./Group.ts"
 
 const isJoint = (node: Node) => Membership.isJoint(node.status.membership)

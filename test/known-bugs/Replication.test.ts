@@ -1,6 +1,6 @@
 /** Bugs of other Raft implementations in replication and snapshots. `README.md` describes each bug. */
 import { expect, it } from "vitest"
-import * as Membership from "../../src/domain/raft/Membership.ts"
+import * as Membership from "../../src/domain/replication/raft/Membership.ts"
 import {
   append,
   at,
@@ -11,7 +11,7 @@ import {
   Node,
   only,
   term
-} from "../domain/raft/support/Fixture.ts"
+} from "../domain/replication/raft/support/Fixture.ts"
 import { electionTicksMax, Group, writesOf } from "./Group.ts"
 
 const progressOf = (leader: Node, id: number) => leader.status.progress.get(member(id))

@@ -37,7 +37,7 @@ import {
   Sealog,
   Watch
 } from "../../src/index.ts"
-import * as KvExport from "../../src/layers/operations/KvExport.ts"
+import * as KvExport from "../../src/layers/procedures/KvExport.ts"
 import { SharedLogSql, SharedNode } from "../../src/shared.ts"
 import * as Awkward from "../support/AwkwardData.ts"
 import { kek } from "../support/MemoryNode.ts"

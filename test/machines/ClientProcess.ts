@@ -6,7 +6,7 @@ import { readFileSync } from "node:fs"
 import * as NodeRuntime from "@effect/platform-node/NodeRuntime"
 import * as Effect from "effect/Effect"
 import * as PlainClient from "../../scripts/processes/PlainClient.ts"
-import * as AccessFile from "../../src/domain/access/AccessFile.ts"
+import * as AccessFile from "../../src/domain/membership/access/AccessFile.ts"
 
 const [path, prefix] = process.argv.slice(2) as [string, string]
 

@@ -5,13 +5,13 @@
 import * as Effect from "effect/Effect"
 import type { Client } from "../../scripts/processes/PlainClient.ts"
 import type { Revision } from "../../src/domain/Ids.ts"
-import type { SessionSequence } from "../../src/domain/log/Request.ts"
+import type { SessionSequence } from "../../src/domain/replication/log/Request.ts"
 import type {
   KvStore,
   RangeOptions,
   RangePage,
   TxnOptions
-} from "../../src/services/requests/KvStore.ts"
+} from "../../src/services/store/KvStore.ts"
 import type * as KvModel from "../linearizability/KvModel.ts"
 import type { Answer, Part } from "./History.ts"
 

@@ -8,7 +8,7 @@
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import type { Endpoint } from "../../src/domain/Endpoint.ts"
-import { KvStore } from "../../src/services/requests/KvStore.ts"
+import { KvStore } from "../../src/services/store/KvStore.ts"
 import type * as KvModel from "../linearizability/KvModel.ts"
 import type { SeededNumbers } from "../support/SeededNumbers.ts"
 import * as Calls from "./Calls.ts"

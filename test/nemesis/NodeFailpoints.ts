@@ -7,13 +7,13 @@
  */
 import { renameSync } from "node:fs"
 import * as Effect from "effect/Effect"
-import { Applier } from "../../src/domain/apply/Applier.ts"
 import * as Command from "../../src/domain/encryption/Command.ts"
-import * as ProposalEnvelope from "../../src/domain/log/ProposalEnvelope.ts"
-import type { Entry } from "../../src/domain/raft/Entry.ts"
-import { QuiescenceBarrier } from "../../src/services/cutover/QuiescenceBarrier.ts"
+import { Applier } from "../../src/domain/replication/apply/Applier.ts"
+import * as ProposalEnvelope from "../../src/domain/replication/log/ProposalEnvelope.ts"
+import type { Entry } from "../../src/domain/replication/raft/Entry.ts"
 import { CapabilityGate } from "../../src/services/encryption/CapabilityGate.ts"
-import { RaftEngine } from "../../src/services/engine/RaftEngine.ts"
+import { QuiescenceBarrier } from "../../src/services/encryption/QuiescenceBarrier.ts"
+import { RaftEngine } from "../../src/services/replication/RaftEngine.ts"
 import * as Failpoint from "./Failpoint.ts"
 
 /** Mutable: the progress of the cutover program in this process. */

@@ -2,8 +2,8 @@
  * Bugs that a test can plant in a node, to show that the judge detects them. They patch production code in
  * that process only.
  */
-import { LeaseTimes } from "../../src/domain/lease/LeaseTimes.ts"
-import { ChangeFeed } from "../../src/domain/watch/ChangeFeed.ts"
+import { LeaseTimes } from "../../src/domain/store/lease/LeaseTimes.ts"
+import { ChangeFeed } from "../../src/domain/store/watch/ChangeFeed.ts"
 
 /** Watchers miss one revision in this many. */
 const everyRevisions = 50

@@ -8,9 +8,9 @@ import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Scope from "effect/Scope"
 import * as PlainClient from "../../scripts/processes/PlainClient.ts"
-import { ConnectionLost } from "../../src/domain/api/Errors.ts"
-import * as FailureMeaning from "../../src/domain/api/FailureMeaning.ts"
 import * as Endpoint from "../../src/domain/Endpoint.ts"
+import { ConnectionLost } from "../../src/domain/server/api/Errors.ts"
+import * as FailureMeaning from "../../src/domain/server/api/FailureMeaning.ts"
 
 export interface Options {
   readonly endpoints: () => ReadonlyArray<Endpoint.Endpoint>

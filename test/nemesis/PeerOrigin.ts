@@ -5,9 +5,9 @@
  * This lets the proxy in front of a member treat each peer separately. Proof: `test/nemesis/Proxy.test.ts`.
  */
 import * as Result from "effect/Result"
-import * as Frame from "../../src/domain/peer/Frame.ts"
-import * as Handshake from "../../src/domain/peer/Handshake.ts"
-import * as Introduction from "../../src/domain/peer/Introduction.ts"
+import * as Frame from "../../src/domain/replication/peer/Frame.ts"
+import * as Handshake from "../../src/domain/replication/peer/Handshake.ts"
+import * as Introduction from "../../src/domain/replication/peer/Introduction.ts"
 import { stranger } from "./ProxyConnection.ts"
 
 /** The founders are named `n1`, `n2`, …, and the nodes that join later `s1`, `s2`, … */

@@ -7,7 +7,7 @@
 import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
-import * as FailureMeaning from "../../src/domain/api/FailureMeaning.ts"
+import * as FailureMeaning from "../../src/domain/server/api/FailureMeaning.ts"
 import * as NodeConfigLive from "../../src/layers/node/NodeConfigLive.ts"
 import type { Answer, Asked, Call, End } from "./History.ts"
 import * as Planted from "./Planted.ts"

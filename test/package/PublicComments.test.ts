@@ -13,15 +13,15 @@ const undocumented = (declarations: Declarations) =>
 /** Each omission names a file, a declaration in it, and the start of the line that loses its comment. */
 const omissions = [
   ["src/cluster.ts", "SealogPersistedQueue", "export * as SealogPersistedQueue"],
-  ["src/services/requests/KvStore.ts", "KvStore", "export class KvStore"],
-  ["src/services/requests/Leases.ts", "Leases.revoke", "readonly revoke:"],
-  ["src/services/requests/Watch.ts", "KeepOptions.bytes", "readonly bytes?:"],
-  ["src/services/requests/Replica.ts", "Replica.stale", "readonly stale?:"],
-  ["src/layers/program/Kv.ts", "getText", "export const getText"],
-  ["src/layers/program/KvParts.ts", "KvSpan.between", "between:"],
+  ["src/services/store/KvStore.ts", "KvStore", "export class KvStore"],
+  ["src/services/store/Leases.ts", "Leases.revoke", "readonly revoke:"],
+  ["src/services/store/Watch.ts", "KeepOptions.bytes", "readonly bytes?:"],
+  ["src/services/store/Replica.ts", "Replica.stale", "readonly stale?:"],
+  ["src/layers/library/values/Kv.ts", "getText", "export const getText"],
+  ["src/layers/library/values/KvParts.ts", "KvSpan.between", "between:"],
   ["src/layers/node/MemoryCluster.ts", "MemoryCluster.heal", "heal()"],
-  ["src/domain/api/AdminApi.ts", "NodeStatus.bootCount", "bootCount:"],
-  ["src/domain/watch/Change.ts", "Change", "export type Change ="]
+  ["src/domain/server/api/AdminApi.ts", "NodeStatus.bootCount", "bootCount:"],
+  ["src/domain/store/watch/Change.ts", "Change", "export type Change ="]
 ] as const
 
 function withoutComment(path: string, line: string): string {

@@ -19,7 +19,7 @@ import {
 } from "typescript/unstable/sync"
 
 export interface Declaration {
-  /** For example `src/services/requests/KvStore.ts: KvStore.put`. */
+  /** For example `src/services/store/KvStore.ts: KvStore.put`. */
   readonly name: string
   /** The text of the JSDoc on one line, or "" if there is none. */
   readonly comment: string
@@ -57,7 +57,8 @@ const exportsOf = (checker: Checker, module: CompilerSymbol): ReadonlyArray<Comp
   })
 
 /** The types of the Raft core appear in some signatures, but only a node handles them. */
-const isOwn = (path: string): boolean => /^src\/(?!domain\/raft\/)/.test(relative(root, path))
+const isOwn = (path: string): boolean =>
+  /^src\/(?!domain\/replication\/raft\/)/.test(relative(root, path))
 
 const nodesOf = (symbol: CompilerSymbol): ReadonlyArray<Ast.Node> =>
   symbol.declarations

@@ -1,7 +1,7 @@
 /** Replaces `StateStoreLmdb` for a planted bug: values go in one commit, and everything else in the next. */
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
-import type { StateTransaction } from "../../src/domain/state/StateTransaction.ts"
+import type { StateTransaction } from "../../src/domain/storage/StateTransaction.ts"
 import * as StateStoreLmdb from "../../src/layers/storage/StateStoreLmdb.ts"
 import { StateStore } from "../../src/services/storage/StateStore.ts"
 

@@ -191,7 +191,7 @@ export const all: ReadonlyArray<Claim> = [
     claim: "Strangers stay out",
     method:
       "Every operation is tried on a stub node with no rights, too few and enough. Access files, forged and removed members, stolen directories and forged backups are tried on real nodes.",
-    ...tests("test/security", "test/layers/rpc/KvFrames.test.ts", "test/e2e/Access.test.ts")
+    ...tests("test/security", "test/layers/server/rpc/KvFrames.test.ts", "test/e2e/Access.test.ts")
   },
   {
     name: "known-bugs",

@@ -5,7 +5,7 @@ import * as Layer from "effect/Layer"
 import * as ReleasedPrograms from "../../scripts/processes/ReleasedPrograms.ts"
 import { Kv, KvStore, SealogClient } from "../../src/client.ts"
 import { ownedSessionsMax } from "../../src/domain/Limits.ts"
-import { SessionId } from "../../src/domain/log/Request.ts"
+import { SessionId } from "../../src/domain/replication/log/Request.ts"
 import * as ProcessCluster from "../support/ProcessCluster.ts"
 import * as Process from "../support/ProcessSealog.ts"
 

@@ -11,13 +11,13 @@ import * as Result from "effect/Result"
 import { DataKey } from "../../src/domain/encryption/DataKey.ts"
 import * as SlottedDek from "../../src/domain/encryption/SlottedDek.ts"
 import type { KeyId } from "../../src/domain/Ids.ts"
-import * as NodeKey from "../../src/domain/peer/NodeKey.ts"
+import * as NodeKey from "../../src/domain/replication/peer/NodeKey.ts"
 import {
   provable,
   SnapshotFileReader,
   SnapshotFileWriter
-} from "../../src/domain/snapshot/SnapshotFile.ts"
-import * as SnapshotProof from "../../src/domain/snapshot/SnapshotProof.ts"
+} from "../../src/domain/replication/snapshot/SnapshotFile.ts"
+import * as SnapshotProof from "../../src/domain/replication/snapshot/SnapshotProof.ts"
 import * as ProcessCluster from "../support/ProcessCluster.ts"
 import { assertRefused, json, sealog, succeed } from "../support/ProcessSealog.ts"
 

@@ -4,9 +4,9 @@
  */
 import { expect, it } from "vitest"
 import type { Term } from "../../src/domain/Ids.ts"
-import { Cutover } from "../../src/services/cutover/Cutover.ts"
-import { QuiescenceBarrier } from "../../src/services/cutover/QuiescenceBarrier.ts"
-import { RaftEngine } from "../../src/services/engine/RaftEngine.ts"
+import { Cutover } from "../../src/services/encryption/Cutover.ts"
+import { QuiescenceBarrier } from "../../src/services/encryption/QuiescenceBarrier.ts"
+import { RaftEngine } from "../../src/services/replication/RaftEngine.ts"
 import { seen, swap } from "../support/SwappedLayers.ts"
 import { BarrierOpens } from "./invariants/BarrierOpens.ts"
 import { both, patched, swapped } from "./PlantedServices.ts"

@@ -8,9 +8,9 @@ import type {
   OpeningId,
   Term
 } from "../../src/domain/Ids.ts"
-import type { Message } from "../../src/domain/raft/Message.ts"
-import type { Status } from "../../src/domain/raft/Status.ts"
-import type { Caller } from "../../src/layers/peer/MemoryNetwork.ts"
+import type { Message } from "../../src/domain/replication/raft/Message.ts"
+import type { Status } from "../../src/domain/replication/raft/Status.ts"
+import type { Caller } from "../../src/layers/replication/peer/MemoryNetwork.ts"
 import { identityOf } from "../support/NodeIdentities.ts"
 import { clusterId } from "../support/TestCluster.ts"
 

@@ -1,8 +1,8 @@
 /** The clients of a simulated cluster: writers with and without a session, and readers. */
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
-import type { SessionId, SessionSequence } from "../../src/domain/log/Request.ts"
-import { KvStore } from "../../src/services/requests/KvStore.ts"
+import type { SessionId, SessionSequence } from "../../src/domain/replication/log/Request.ts"
+import { KvStore } from "../../src/services/store/KvStore.ts"
 import { isDefinite, tagOf } from "./ClusterCalls.ts"
 import * as EndedSessions from "./EndedSessions.ts"
 import { mark } from "./invariants/ChangesTold.ts"

@@ -1,7 +1,7 @@
 /** The node settings of a simulated cluster, and helpers that classify the failures of calls. */
 import * as Cause from "effect/Cause"
-import * as FailureMeaning from "../../src/domain/api/FailureMeaning.ts"
-import { CapabilityCheckFailed } from "../../src/domain/capability/Errors.ts"
+import { CapabilityCheckFailed } from "../../src/domain/encryption/capability/Errors.ts"
+import * as FailureMeaning from "../../src/domain/server/api/FailureMeaning.ts"
 import type { NodeSettings } from "../../src/services/node/NodeConfig.ts"
 
 export const settings = {

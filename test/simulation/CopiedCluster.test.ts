@@ -5,7 +5,7 @@
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import { describe, expect, it } from "vitest"
-import { SessionId } from "../../src/domain/log/Request.ts"
+import { SessionId } from "../../src/domain/replication/log/Request.ts"
 import { clusterId } from "../support/TestCluster.ts"
 import { Findings } from "./Findings.ts"
 import { NoncesOnce } from "./invariants/NoncesOnce.ts"

@@ -12,10 +12,10 @@
  * copy is therefore identical to a run without it.
  */
 import * as Effect from "effect/Effect"
-import type { Message } from "../../src/domain/raft/Message.ts"
-import * as Raft from "../../src/domain/raft/Raft.ts"
-import type { Station } from "../../src/layers/peer/MemoryNetwork.ts"
-import { type MakeCore, RaftCore } from "../../src/services/engine/RaftCore.ts"
+import type { Message } from "../../src/domain/replication/raft/Message.ts"
+import * as Raft from "../../src/domain/replication/raft/Raft.ts"
+import type { Station } from "../../src/layers/replication/peer/MemoryNetwork.ts"
+import { type MakeCore, RaftCore } from "../../src/services/replication/RaftCore.ts"
 import { seededNumbers } from "../support/SeededNumbers.ts"
 import { TestCluster } from "../support/TestCluster.ts"
 import { settings } from "./ClusterCalls.ts"

@@ -10,7 +10,7 @@
 import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
-import { SessionId } from "../../src/domain/log/Request.ts"
+import { SessionId } from "../../src/domain/replication/log/Request.ts"
 import { clusterId } from "../support/TestCluster.ts"
 import { SealedInAnyLife } from "./invariants/SealedInAnyLife.ts"
 import { keks } from "./Keks.ts"

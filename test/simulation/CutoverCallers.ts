@@ -19,13 +19,13 @@ import {
   Cutover,
   type CutoverDone,
   type CutoverFailure
-} from "../../src/services/cutover/Cutover.ts"
-import { QuiescenceBarrier } from "../../src/services/cutover/QuiescenceBarrier.ts"
-import { WrapFlag } from "../../src/services/cutover/WrapFlag.ts"
+} from "../../src/services/encryption/Cutover.ts"
 import { EncryptionAdmin } from "../../src/services/encryption/EncryptionAdmin.ts"
-import { Applier } from "../../src/services/engine/Applier.ts"
-import { RaftEngine } from "../../src/services/engine/RaftEngine.ts"
-import { KvStore } from "../../src/services/requests/KvStore.ts"
+import { QuiescenceBarrier } from "../../src/services/encryption/QuiescenceBarrier.ts"
+import { WrapFlag } from "../../src/services/encryption/WrapFlag.ts"
+import { Applier } from "../../src/services/replication/Applier.ts"
+import { RaftEngine } from "../../src/services/replication/RaftEngine.ts"
+import { KvStore } from "../../src/services/store/KvStore.ts"
 import { memoryNode } from "../support/MemoryNode.ts"
 import { checkSealedLog, firstMarker } from "./SealedLogCheck.ts"
 import { Sim } from "./Sim.ts"

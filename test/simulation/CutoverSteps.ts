@@ -4,10 +4,10 @@
  */
 import * as Effect from "effect/Effect"
 import * as Command from "../../src/domain/encryption/Command.ts"
-import { QuiescenceBarrier } from "../../src/services/cutover/QuiescenceBarrier.ts"
-import { WrapFlag } from "../../src/services/cutover/WrapFlag.ts"
 import { CapabilityGate } from "../../src/services/encryption/CapabilityGate.ts"
-import { RaftEngine } from "../../src/services/engine/RaftEngine.ts"
+import { QuiescenceBarrier } from "../../src/services/encryption/QuiescenceBarrier.ts"
+import { WrapFlag } from "../../src/services/encryption/WrapFlag.ts"
+import { RaftEngine } from "../../src/services/replication/RaftEngine.ts"
 import { type Swap, swap } from "../support/SwappedLayers.ts"
 
 export const steps = [

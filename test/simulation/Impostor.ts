@@ -7,7 +7,7 @@
  */
 import * as Effect from "effect/Effect"
 import type { MemberId } from "../../src/domain/Ids.ts"
-import type { Members } from "../../src/domain/members/Members.ts"
+import type { Members } from "../../src/domain/membership/members/Members.ts"
 import { identityOf } from "../support/NodeIdentities.ts"
 import * as Claims from "./Claims.ts"
 import type { Operators } from "./Operators.ts"

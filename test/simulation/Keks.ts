@@ -2,7 +2,7 @@
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import type { KeyEncryptionKey } from "../../src/domain/encryption/DataKey.ts"
-import * as KekProviderNone from "../../src/layers/encryption/KekProviderNone.ts"
+import * as KekProviderNone from "../../src/layers/encryption/keys/KekProviderNone.ts"
 import { KekProvider } from "../../src/services/encryption/KekProvider.ts"
 import { kekValue } from "../support/MemoryNode.ts"
 import * as PrefixEncryption from "./PrefixEncryption.ts"

@@ -3,7 +3,7 @@
  * leader's own raise begins in the middle of a run (SPEC §15).
  */
 import * as Effect from "effect/Effect"
-import * as Formats from "../../src/domain/capability/Formats.ts"
+import * as Formats from "../../src/domain/encryption/capability/Formats.ts"
 import { Capability } from "../../src/services/encryption/Capability.ts"
 import { type Swap, swap } from "../support/SwappedLayers.ts"
 import type { Program } from "./Program.ts"

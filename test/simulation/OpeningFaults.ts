@@ -5,7 +5,7 @@
 import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"
 import type { KeyId, LocalEpoch } from "../../src/domain/Ids.ts"
-import * as LocalRecord from "../../src/domain/log/LocalRecord.ts"
+import * as LocalRecord from "../../src/domain/replication/log/LocalRecord.ts"
 import type { Struck } from "./Findings.ts"
 import type { Fault } from "./Program.ts"
 import { groupId, type SimulatedDisk } from "./SimulatedDisk.ts"

@@ -7,21 +7,21 @@
 import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"
 import type { LogIndex } from "../../src/domain/Ids.ts"
-import * as Command from "../../src/domain/kv/Command.ts"
-import * as Payload from "../../src/domain/log/Payload.ts"
-import * as ProposalEnvelope from "../../src/domain/log/ProposalEnvelope.ts"
-import type { Request } from "../../src/domain/log/Request.ts"
-import type { Entry } from "../../src/domain/raft/Entry.ts"
-import type { Message } from "../../src/domain/raft/Message.ts"
-import type { PlantedBug } from "../../src/domain/raft/PlantedBug.ts"
-import type { Ready } from "../../src/domain/raft/Ready.ts"
-import { IdleSessions } from "../../src/domain/session/IdleSessions.ts"
-import type { Changes } from "../../src/domain/state/Changes.ts"
+import * as Payload from "../../src/domain/replication/log/Payload.ts"
+import * as ProposalEnvelope from "../../src/domain/replication/log/ProposalEnvelope.ts"
+import type { Request } from "../../src/domain/replication/log/Request.ts"
+import type { Entry } from "../../src/domain/replication/raft/Entry.ts"
+import type { Message } from "../../src/domain/replication/raft/Message.ts"
+import type { PlantedBug } from "../../src/domain/replication/raft/PlantedBug.ts"
+import type { Ready } from "../../src/domain/replication/raft/Ready.ts"
+import type { Changes } from "../../src/domain/storage/Changes.ts"
+import * as Command from "../../src/domain/store/kv/Command.ts"
+import { IdleSessions } from "../../src/domain/store/session/IdleSessions.ts"
 import { type Failed, WriteCall } from "../../src/layers/client/WriteCall.ts"
-import { RaftEngineReceived } from "../../src/layers/engine/PeerMessageFilter.ts"
-import { type Caller, MemoryNetwork } from "../../src/layers/peer/MemoryNetwork.ts"
+import { RaftEngineReceived } from "../../src/layers/replication/engine/PeerMessageFilter.ts"
+import { type Caller, MemoryNetwork } from "../../src/layers/replication/peer/MemoryNetwork.ts"
 import { MemoryDisk } from "../../src/layers/storage/MemoryDisk.ts"
-import { RaftEngine } from "../../src/services/engine/RaftEngine.ts"
+import { RaftEngine } from "../../src/services/replication/RaftEngine.ts"
 import { swap } from "../support/SwappedLayers.ts"
 import { clusterId } from "../support/TestCluster.ts"
 import * as Planted from "./Planted.ts"
@@ -117,7 +117,7 @@ const commanding = (change: (command: Command.Command) => Command.Command): Plan
 
 /**
  * A whole node cannot reveal two of the core's bugs, so only the core's own simulation covers them
- * (`test/domain/raft/Simulation.test.ts`):
+ * (`test/domain/replication/raft/Simulation.test.ts`):
  * - `countsItselfUnpersisted`: the driver persists each `Ready` before it handles any other input.
  * - `snapshotLosesTail`: a leader sends such a snapshot only if an old rejection reaches it late.
  */

@@ -1,9 +1,9 @@
 /** Test-only bugs in the capability gate (SPEC §14). */
 import * as Effect from "effect/Effect"
-import * as CapabilityGateLive from "../../src/layers/encryption/CapabilityGateLive.ts"
+import * as CapabilityGateLive from "../../src/layers/encryption/keys/CapabilityGateLive.ts"
 import { CapabilityGate } from "../../src/services/encryption/CapabilityGate.ts"
 import { Keystore } from "../../src/services/encryption/Keystore.ts"
-import { AppliedState } from "../../src/services/engine/AppliedState.ts"
+import { AppliedState } from "../../src/services/replication/AppliedState.ts"
 import { seen, swap } from "../support/SwappedLayers.ts"
 import type * as Planted from "./Planted.ts"
 import * as PlantedPrograms from "./PlantedPrograms.ts"

@@ -1,8 +1,8 @@
 /** Test-only bugs in the sealing of names (SPEC §8). The invariant `names` must catch each of them. */
-import { NameKeys } from "../../src/domain/names/NameKeys.ts"
-import { SealedWriter } from "../../src/domain/names/SealedWriter.ts"
-import { StateFile } from "../../src/domain/names/StateFile.ts"
-import type { StoredChange } from "../../src/domain/names/StoredRows.ts"
+import { NameKeys } from "../../src/domain/encryption/names/NameKeys.ts"
+import { SealedWriter } from "../../src/domain/encryption/names/SealedWriter.ts"
+import { StateFile } from "../../src/domain/encryption/names/StateFile.ts"
+import type { StoredChange } from "../../src/domain/encryption/names/StoredRows.ts"
 import type * as Planted from "./Planted.ts"
 import { type Method, patched } from "./PlantedServices.ts"
 

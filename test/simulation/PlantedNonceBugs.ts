@@ -4,10 +4,10 @@
  * Nonces derived from positions or counters never collide within one cluster. Only copies of it reveal them.
  */
 
-import { SealedValueStore } from "../../src/domain/apply/SealedValueStore.ts"
 import { DataKey } from "../../src/domain/encryption/DataKey.ts"
 import * as WriterRegistry from "../../src/domain/encryption/WriterRegistry.ts"
-import { EntrySealer, type Parts } from "../../src/layers/engine/EntrySealer.ts"
+import { SealedValueStore } from "../../src/domain/replication/apply/SealedValueStore.ts"
+import { EntrySealer, type Parts } from "../../src/layers/replication/engine/EntrySealer.ts"
 import type * as Planted from "./Planted.ts"
 import * as PlantedPrograms from "./PlantedPrograms.ts"
 import { both, type Method, patched } from "./PlantedServices.ts"

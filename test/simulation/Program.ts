@@ -4,8 +4,8 @@
  */
 
 import type { KeyPurpose } from "../../src/domain/encryption/DataKey.ts"
-import * as Level from "../../src/domain/level/Level.ts"
-import type { RebuildPolicy } from "../../src/services/integrity/RebuildPolicy.ts"
+import * as Level from "../../src/domain/membership/level/Level.ts"
+import type { RebuildPolicy } from "../../src/services/replication/RebuildPolicy.ts"
 import { type SeededNumbers, seededNumbers } from "../support/SeededNumbers.ts"
 import { type Step, steps } from "./CutoverSteps.ts"
 

@@ -4,7 +4,7 @@
  */
 import * as Effect from "effect/Effect"
 import { expect, it } from "vitest"
-import { RaftEngine } from "../../src/services/engine/RaftEngine.ts"
+import { RaftEngine } from "../../src/services/replication/RaftEngine.ts"
 import { swap } from "../support/SwappedLayers.ts"
 import type * as Planted from "./Planted.ts"
 import { swapped } from "./PlantedServices.ts"

@@ -5,10 +5,10 @@
  */
 import assert from "node:assert/strict"
 import type { GroupId, LogIndex } from "../../src/domain/Ids.ts"
-import * as EntryRecord from "../../src/domain/log/EntryRecord.ts"
-import * as Payload from "../../src/domain/log/Payload.ts"
-import * as ProposalEnvelope from "../../src/domain/log/ProposalEnvelope.ts"
-import type { Entry } from "../../src/domain/raft/Entry.ts"
+import * as EntryRecord from "../../src/domain/replication/log/EntryRecord.ts"
+import * as Payload from "../../src/domain/replication/log/Payload.ts"
+import * as ProposalEnvelope from "../../src/domain/replication/log/ProposalEnvelope.ts"
+import type { Entry } from "../../src/domain/replication/raft/Entry.ts"
 import type { MemoryDisk } from "../../src/layers/storage/MemoryDisk.ts"
 import { isMarker } from "../support/StagedNode.ts"
 

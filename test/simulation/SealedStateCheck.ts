@@ -6,7 +6,7 @@
  */
 import * as Result from "effect/Result"
 import { expect } from "vitest"
-import * as Value from "../../src/domain/kv/Value.ts"
+import * as Value from "../../src/domain/store/kv/Value.ts"
 import type { MemoryDisk } from "../../src/layers/storage/MemoryDisk.ts"
 
 /** Returns the number of distinct sealed values. */

@@ -6,7 +6,7 @@
  */
 
 import { describe, expect, it } from "vitest"
-import { AppendGuard } from "../../src/domain/engine/AppendGuard.ts"
+import { AppendGuard } from "../../src/domain/replication/engine/AppendGuard.ts"
 import * as Catching from "./Catching.ts"
 import type { Planted } from "./Planted.ts"
 import * as PlantedCutoverBugs from "./PlantedCutoverBugs.ts"

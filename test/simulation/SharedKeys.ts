@@ -10,8 +10,8 @@
  */
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
-import { SessionId, type SessionSequence } from "../../src/domain/log/Request.ts"
-import { KvStore } from "../../src/services/requests/KvStore.ts"
+import { SessionId, type SessionSequence } from "../../src/domain/replication/log/Request.ts"
+import { KvStore } from "../../src/services/store/KvStore.ts"
 import type * as KvModel from "../linearizability/KvModel.ts"
 import * as Calls from "../nemesis/Calls.ts"
 import type { Answer } from "../nemesis/History.ts"

@@ -15,8 +15,8 @@ import type * as Fiber from "effect/Fiber"
 import * as Random from "effect/Random"
 import * as References from "effect/References"
 import type * as Scheduler from "effect/Scheduler"
-import * as Level from "../../src/domain/level/Level.ts"
-import { LevelLimit } from "../../src/services/administration/LevelLimit.ts"
+import * as Level from "../../src/domain/membership/level/Level.ts"
+import { LevelLimit } from "../../src/services/membership/LevelLimit.ts"
 import { type SeededNumbers, seededNumbers } from "../support/SeededNumbers.ts"
 
 interface Timer {

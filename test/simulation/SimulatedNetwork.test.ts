@@ -1,5 +1,5 @@
 import { expect, it } from "vitest"
-import { MemoryNetwork } from "../../src/layers/peer/MemoryNetwork.ts"
+import { MemoryNetwork } from "../../src/layers/replication/peer/MemoryNetwork.ts"
 import { Sim } from "./Sim.ts"
 import { SimulatedNetwork } from "./SimulatedNetwork.ts"
 

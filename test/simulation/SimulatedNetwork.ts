@@ -5,13 +5,13 @@
  */
 import * as Effect from "effect/Effect"
 import type { MemberId, Pin } from "../../src/domain/Ids.ts"
-import type { InstallSnapshot, Message } from "../../src/domain/raft/Message.ts"
+import type { InstallSnapshot, Message } from "../../src/domain/replication/raft/Message.ts"
 import type {
   Caller,
   Exchange,
   MemoryNetwork,
   Station
-} from "../../src/layers/peer/MemoryNetwork.ts"
+} from "../../src/layers/replication/peer/MemoryNetwork.ts"
 import * as Claims from "./Claims.ts"
 import type { Struck } from "./Findings.ts"
 import { type LinkLimits, MeteredLink } from "./links/MeteredLink.ts"

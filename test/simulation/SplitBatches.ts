@@ -3,7 +3,10 @@
  * entry, as large answers would, and sync groups of several entries meet the faults and the cutover
  * (SPEC §9).
  */
-import { GroupCommit, type GroupCommitLimits } from "../../src/domain/engine/GroupCommit.ts"
+import {
+  GroupCommit,
+  type GroupCommitLimits
+} from "../../src/domain/replication/engine/GroupCommit.ts"
 import { patched } from "./PlantedServices.ts"
 
 const withoutRoom = patched<(this: { limits: GroupCommitLimits }) => unknown>(

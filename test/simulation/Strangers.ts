@@ -8,9 +8,9 @@
  */
 import * as Context from "effect/Context"
 import type { ClusterId, MemberId, NodeName, Term } from "../../src/domain/Ids.ts"
-import type { Introduction } from "../../src/domain/peer/Introduction.ts"
+import type { Introduction } from "../../src/domain/replication/peer/Introduction.ts"
 import { version } from "../../src/domain/Version.ts"
-import { Introductions } from "../../src/services/admission/Introductions.ts"
+import { Introductions } from "../../src/services/node/Introductions.ts"
 import { seededNumbers } from "../support/SeededNumbers.ts"
 import * as Claims from "./Claims.ts"
 import type { World } from "./World.ts"

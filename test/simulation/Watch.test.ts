@@ -1,9 +1,9 @@
 /** Tests which entries `Watch` records as committed while a node's core is ahead of its disk. */
 import { describe, expect, it } from "vitest"
-import * as EntryRecord from "../../src/domain/log/EntryRecord.ts"
-import * as HardStateRecord from "../../src/domain/log/HardStateRecord.ts"
-import type { Entry } from "../../src/domain/raft/Entry.ts"
-import * as Fixture from "../domain/raft/support/Fixture.ts"
+import * as EntryRecord from "../../src/domain/replication/log/EntryRecord.ts"
+import * as HardStateRecord from "../../src/domain/replication/log/HardStateRecord.ts"
+import type { Entry } from "../../src/domain/replication/raft/Entry.ts"
+import * as Fixture from "../domain/replication/raft/support/Fixture.ts"
 import { clusterId } from "../support/TestCluster.ts"
 import { Findings } from "./Findings.ts"
 import * as PrefixEncryption from "./PrefixEncryption.ts"

@@ -4,7 +4,7 @@
  * It drops every other message that the core sends meanwhile.
  */
 import { invariant } from "../../src/domain/Invariant.ts"
-import type { Message } from "../../src/domain/raft/Message.ts"
+import type { Message } from "../../src/domain/replication/raft/Message.ts"
 import * as Founding from "./CoreFounding.ts"
 import { CoreNode } from "./CoreNode.ts"
 import type { Move, Trace } from "./ModelTrace.ts"

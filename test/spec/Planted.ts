@@ -1,10 +1,10 @@
 /** The places at which a test can plant a bug in a `CoreNode`. */
 import * as Effect from "effect/Effect"
-import * as Machine from "../../src/domain/cutover/CutoverMachine.ts"
-import type { PlantedBug } from "../../src/domain/raft/PlantedBug.ts"
-import * as QuiescenceBarrierLive from "../../src/layers/cutover/QuiescenceBarrierLive.ts"
-import { Driver } from "../../src/layers/engine/Driver.ts"
-import { QuiescenceBarrier } from "../../src/services/cutover/QuiescenceBarrier.ts"
+import * as Machine from "../../src/domain/encryption/cutover/CutoverMachine.ts"
+import type { PlantedBug } from "../../src/domain/replication/raft/PlantedBug.ts"
+import * as QuiescenceBarrierLive from "../../src/layers/encryption/cutover/QuiescenceBarrierLive.ts"
+import { Driver } from "../../src/layers/replication/engine/Driver.ts"
+import { QuiescenceBarrier } from "../../src/services/encryption/QuiescenceBarrier.ts"
 
 export interface Planted {
   readonly raftBug: PlantedBug | undefined

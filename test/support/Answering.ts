@@ -1,6 +1,6 @@
 /** A client of the procedures whose answers a test chooses, by the tag of the request. */
 import * as Effect from "effect/Effect"
-import type { PayloadOf } from "../../src/domain/api/Operations.ts"
+import type { PayloadOf } from "../../src/domain/server/api/Operations.ts"
 import type * as Calls from "../../src/layers/client/Calls.ts"
 import type { Client } from "../../src/layers/procedures/ProcedureClient.ts"
 

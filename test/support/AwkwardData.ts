@@ -4,11 +4,12 @@
  * A key is a string with one character for each byte, so keys sort and compare as the store's keys do.
  * Proof: `AwkwardData.test.ts`.
  */
-import type { Span } from "../../src/domain/kv/Span.ts"
+
 import * as Limits from "../../src/domain/Limits.ts"
+import type { Span } from "../../src/domain/store/kv/Span.ts"
 import type { SeededNumbers } from "./SeededNumbers.ts"
 
-export { keyText as textOf } from "../../src/domain/state/Changes.ts"
+export { keyText as textOf } from "../../src/domain/storage/Changes.ts"
 
 export const bytesOf = (key: string): Buffer => Buffer.from(key, "latin1")
 

@@ -1,8 +1,8 @@
 /** A minimal state machine: a request adds to a counter and returns the sum. */
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
-import { Replica } from "../../src/services/requests/Replica.ts"
-import { StateMachine } from "../../src/services/requests/StateMachine.ts"
+import { Replica } from "../../src/services/store/Replica.ts"
+import { StateMachine } from "../../src/services/store/StateMachine.ts"
 
 const key = Buffer.from("count")
 export const countIn = (value: Uint8Array | undefined): number =>

@@ -1,7 +1,7 @@
 /** Writes and deletes secrets, so that every place that can keep deleted data holds one (SPEC §27). */
 import * as Effect from "effect/Effect"
 import { withWrites } from "../../scripts/processes/PlainClient.ts"
-import type { SessionId } from "../../src/domain/log/Request.ts"
+import type { SessionId } from "../../src/domain/replication/log/Request.ts"
 import { type Client, untilKnown } from "../../src/layers/procedures/ProcedureClient.ts"
 
 export const deleted = {

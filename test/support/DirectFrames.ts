@@ -1,9 +1,9 @@
 /** Sends frames by the direct path, and checks that they did not go through RPC. */
 import { assert } from "@effect/vitest"
 import * as Effect from "effect/Effect"
-import type * as KvFrame from "../../src/domain/api/KvFrame.ts"
-import * as Command from "../../src/domain/kv/Command.ts"
-import type { RpcConnection } from "../../src/layers/wire/Connection.ts"
+import type * as KvFrame from "../../src/domain/server/api/KvFrame.ts"
+import * as Command from "../../src/domain/store/kv/Command.ts"
+import type { RpcConnection } from "../../src/layers/base/wire/Connection.ts"
 
 export const putOf = (key: string, value: Uint8Array = Buffer.from("v")): KvFrame.Write => {
   const command = { _tag: "Put", key: Buffer.from(key), value } as const

@@ -1,9 +1,10 @@
 /** Encodes single values for tests. The product writes them into buffers that it already has. */
-import * as KvFrame from "../../src/domain/api/KvFrame.ts"
+
 import * as RaftEnvelope from "../../src/domain/encryption/RaftEnvelope.ts"
 import * as StorageEnvelope from "../../src/domain/encryption/StorageEnvelope.ts"
-import * as KvResult from "../../src/domain/kv/Result.ts"
-import type { StoredValue } from "../../src/domain/machine/ValueStore.ts"
+import * as KvFrame from "../../src/domain/server/api/KvFrame.ts"
+import * as KvResult from "../../src/domain/store/kv/Result.ts"
+import type { StoredValue } from "../../src/domain/store/machine/ValueStore.ts"
 
 /** Seals `body` into a new buffer, which is 34 bytes longer. */
 export function sealEntry(options: RaftEnvelope.SealOptions, body: Uint8Array): Buffer {

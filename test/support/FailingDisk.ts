@@ -1,5 +1,5 @@
 /** A memory disk that loses power before the commit that the test chooses. */
-import type { Changes } from "../../src/domain/state/Changes.ts"
+import type { Changes } from "../../src/domain/storage/Changes.ts"
 import type { LogChanges } from "../../src/layers/storage/LogEnvironment.ts"
 import { MemoryDisk } from "../../src/layers/storage/MemoryDisk.ts"
 

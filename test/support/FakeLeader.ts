@@ -3,12 +3,10 @@ import { assert } from "@effect/vitest"
 import type * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
-import type { CapabilityReason } from "../../src/domain/capability/Reason.ts"
 import type { Endpoint } from "../../src/domain/Endpoint.ts"
+import type { CapabilityReason } from "../../src/domain/encryption/capability/Reason.ts"
 import * as SidecarState from "../../src/domain/encryption/SidecarState.ts"
 import * as WriterRegistry from "../../src/domain/encryption/WriterRegistry.ts"
-import type { MembershipChangeRefused, TransferFailed } from "../../src/domain/engine/Errors.ts"
-import type { RegistrationOutcome } from "../../src/domain/engine/Outcome.ts"
 import type {
   ClusterId,
   Incarnation,
@@ -19,25 +17,30 @@ import type {
   Pin,
   Term
 } from "../../src/domain/Ids.ts"
-import * as Level from "../../src/domain/level/Level.ts"
-import { PeerNotEncryptionCapable } from "../../src/domain/members/Errors.ts"
-import type { Member } from "../../src/domain/members/Member.ts"
-import * as Members from "../../src/domain/members/Members.ts"
-import type { PeerStatus, Status } from "../../src/domain/raft/Status.ts"
-import * as AdminLockLive from "../../src/layers/administration/AdminLockLive.ts"
-import * as ClusterAdminLive from "../../src/layers/administration/ClusterAdminLive.ts"
+import * as Level from "../../src/domain/membership/level/Level.ts"
+import { PeerNotEncryptionCapable } from "../../src/domain/membership/members/Errors.ts"
+import type { Member } from "../../src/domain/membership/members/Member.ts"
+import * as Members from "../../src/domain/membership/members/Members.ts"
+import type {
+  MembershipChangeRefused,
+  TransferFailed
+} from "../../src/domain/replication/engine/Errors.ts"
+import type { RegistrationOutcome } from "../../src/domain/replication/engine/Outcome.ts"
+import type { PeerStatus, Status } from "../../src/domain/replication/raft/Status.ts"
+import * as AdminLockLive from "../../src/layers/membership/AdminLockLive.ts"
+import * as ClusterAdminLive from "../../src/layers/membership/ClusterAdminLive.ts"
 import * as NodeConfigLive from "../../src/layers/node/NodeConfigLive.ts"
-import { AdminLock } from "../../src/services/administration/AdminLock.ts"
-import { ClusterAdmin } from "../../src/services/administration/ClusterAdmin.ts"
-import { Boot } from "../../src/services/admission/Boot.ts"
-import { Introductions } from "../../src/services/admission/Introductions.ts"
 import { type Candidate, CapabilityGate } from "../../src/services/encryption/CapabilityGate.ts"
 import { Keystore } from "../../src/services/encryption/Keystore.ts"
-import { AppliedState } from "../../src/services/engine/AppliedState.ts"
-import { type Intake, RaftEngine } from "../../src/services/engine/RaftEngine.ts"
-import { Sidecar } from "../../src/services/engine/Sidecar.ts"
-import { Transport } from "../../src/services/peer/Transport.ts"
-import { Coordinator } from "../../src/services/requests/Coordinator.ts"
+import { AdminLock } from "../../src/services/membership/AdminLock.ts"
+import { ClusterAdmin } from "../../src/services/membership/ClusterAdmin.ts"
+import { Boot } from "../../src/services/node/Boot.ts"
+import { Introductions } from "../../src/services/node/Introductions.ts"
+import { AppliedState } from "../../src/services/replication/AppliedState.ts"
+import { type Intake, RaftEngine } from "../../src/services/replication/RaftEngine.ts"
+import { Sidecar } from "../../src/services/replication/Sidecar.ts"
+import { Transport } from "../../src/services/replication/Transport.ts"
+import { Coordinator } from "../../src/services/store/Coordinator.ts"
 
 export const address = (port: number): Endpoint => ({ host: "127.0.0.1", port })
 export const name = (number: number) => `n${number}` as NodeName

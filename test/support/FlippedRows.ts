@@ -3,10 +3,10 @@
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import { expect } from "vitest"
-import type { Table } from "../../src/domain/state/StateTransaction.ts"
-import { DamageMark } from "../../src/services/integrity/DamageMark.ts"
-import { Watch } from "../../src/services/requests/Watch.ts"
+import type { Table } from "../../src/domain/storage/StateTransaction.ts"
+import { DamageMark } from "../../src/services/replication/DamageMark.ts"
 import { StateStore } from "../../src/services/storage/StateStore.ts"
+import { Watch } from "../../src/services/store/Watch.ts"
 import { elected, founders, inTime, until } from "./FrontedCluster.ts"
 import { cutOver, enableStorage, put } from "./NodeCalls.ts"
 

@@ -1,5 +1,5 @@
 /** Damages a stored value on a memory disk, in any format of the state. */
-import { keyText } from "../../src/domain/state/Changes.ts"
+import { keyText } from "../../src/domain/storage/Changes.ts"
 import type { MemoryDisk } from "../../src/layers/storage/MemoryDisk.ts"
 
 /** Flips the lowest bit of the byte `at` of the key's value, counted from its header or from its end. */

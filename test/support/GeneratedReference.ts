@@ -6,7 +6,7 @@ import { readFileSync } from "node:fs"
 import { join } from "node:path"
 import * as CommandSpec from "effect/cli/CommandSpec"
 import * as Option from "effect/Option"
-import { type Meaning, meanings } from "../../src/domain/api/FailureMeaning.ts"
+import { type Meaning, meanings } from "../../src/domain/server/api/FailureMeaning.ts"
 import * as CommandTree from "../../src/layers/command/CommandTree.ts"
 import { defaults as defaultSettings } from "../../src/layers/node/NodeConfigLive.ts"
 

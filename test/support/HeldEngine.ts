@@ -3,27 +3,27 @@
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
-import type { AppliedOutcome } from "../../src/domain/engine/Outcome.ts"
 import type { GroupId, LogIndex, NodeName, Term } from "../../src/domain/Ids.ts"
-import * as Payload from "../../src/domain/log/Payload.ts"
-import type { Position } from "../../src/domain/raft/Position.ts"
-import * as QuiescenceBarrierLive from "../../src/layers/cutover/QuiescenceBarrierLive.ts"
-import * as WrapFlagLive from "../../src/layers/cutover/WrapFlagLive.ts"
+import type { AppliedOutcome } from "../../src/domain/replication/engine/Outcome.ts"
+import * as Payload from "../../src/domain/replication/log/Payload.ts"
+import type { Position } from "../../src/domain/replication/raft/Position.ts"
+import * as TelemetryLive from "../../src/layers/base/telemetry/TelemetryLive.ts"
+import * as QuiescenceBarrierLive from "../../src/layers/encryption/cutover/QuiescenceBarrierLive.ts"
+import * as WrapFlagLive from "../../src/layers/encryption/cutover/WrapFlagLive.ts"
 import * as NodeConfigLive from "../../src/layers/node/NodeConfigLive.ts"
-import * as CoordinatorLive from "../../src/layers/requests/CoordinatorLive.ts"
 import * as FreeSpaceMemory from "../../src/layers/storage/FreeSpaceMemory.ts"
 import { MemoryDisk } from "../../src/layers/storage/MemoryDisk.ts"
-import * as TelemetryLive from "../../src/layers/telemetry/TelemetryLive.ts"
-import { QuiescenceBarrier } from "../../src/services/cutover/QuiescenceBarrier.ts"
+import * as CoordinatorLive from "../../src/layers/store/CoordinatorLive.ts"
+import { QuiescenceBarrier } from "../../src/services/encryption/QuiescenceBarrier.ts"
+import type { NodeSettings } from "../../src/services/node/NodeConfig.ts"
 import {
   type Intake,
   type Proposal,
   type ProposeRejection,
   RaftEngine
-} from "../../src/services/engine/RaftEngine.ts"
-import { TaskHalt } from "../../src/services/engine/TaskHalt.ts"
-import type { NodeSettings } from "../../src/services/node/NodeConfig.ts"
-import { Coordinator } from "../../src/services/requests/Coordinator.ts"
+} from "../../src/services/replication/RaftEngine.ts"
+import { TaskHalt } from "../../src/services/replication/TaskHalt.ts"
+import { Coordinator } from "../../src/services/store/Coordinator.ts"
 
 export interface HeldProposal {
   readonly proposal: Proposal

@@ -4,7 +4,7 @@ import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import { MemoryDisk } from "../../src/layers/storage/MemoryDisk.ts"
-import { KvStore } from "../../src/services/requests/KvStore.ts"
+import { KvStore } from "../../src/services/store/KvStore.ts"
 import { memoryNode } from "./MemoryNode.ts"
 import { ready } from "./NodeCalls.ts"
 

@@ -3,7 +3,7 @@
  * default, and requires a KEK provider.
  */
 import * as Effect from "effect/Effect"
-import * as AdmissionAlone from "../../src/layers/admission/AdmissionAlone.ts"
+import * as AdmissionAlone from "../../src/layers/node/joining/AdmissionAlone.ts"
 import * as Node from "../../src/layers/node/Node.ts"
 
 type Options = Omit<Node.MemberOptions<never>, keyof Node.Peering<never>>

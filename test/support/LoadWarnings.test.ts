@@ -4,7 +4,7 @@ import * as Console from "effect/Console"
 import * as Effect from "effect/Effect"
 import * as Logger from "effect/Logger"
 import { expect, it } from "vitest"
-import { lineOf } from "../../src/domain/telemetry/NodeEvent.ts"
+import { lineOf } from "../../src/domain/base/telemetry/NodeEvent.ts"
 import * as LoadWarnings from "./LoadWarnings.ts"
 
 const { consoleJson, consoleLogFmt, defaultLogger } = Logger

@@ -1,5 +1,5 @@
 /** The warnings that a healthy node logs on a busy machine. A test that compares output leaves them out. */
-import { lineOf, type NodeEvent } from "../../src/domain/telemetry/NodeEvent.ts"
+import { lineOf, type NodeEvent } from "../../src/domain/base/telemetry/NodeEvent.ts"
 
 const messages = (["DiskWaitLong", "LogSyncSlow", "RequestSlow", "ThreadHeld"] as const).map(
   (_tag) => lineOf({ _tag } as NodeEvent).message

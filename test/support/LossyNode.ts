@@ -3,14 +3,14 @@
  * later. Like a real node, it applies each write of a session only once.
  */
 import * as Effect from "effect/Effect"
-import { ConnectionLost } from "../../src/domain/api/Errors.ts"
-import type * as KvFrame from "../../src/domain/api/KvFrame.ts"
-import { LeaderNotReady } from "../../src/domain/engine/Errors.ts"
 import type { Revision } from "../../src/domain/Ids.ts"
-import * as KvResult from "../../src/domain/kv/Result.ts"
 import * as Limits from "../../src/domain/Limits.ts"
-import type { SessionId } from "../../src/domain/log/Request.ts"
-import { SequenceForgotten, SessionUnknown } from "../../src/domain/session/Errors.ts"
+import { LeaderNotReady } from "../../src/domain/replication/engine/Errors.ts"
+import type { SessionId } from "../../src/domain/replication/log/Request.ts"
+import { ConnectionLost } from "../../src/domain/server/api/Errors.ts"
+import type * as KvFrame from "../../src/domain/server/api/KvFrame.ts"
+import * as KvResult from "../../src/domain/store/kv/Result.ts"
+import { SequenceForgotten, SessionUnknown } from "../../src/domain/store/session/Errors.ts"
 import type { SeededNumbers } from "./SeededNumbers.ts"
 import { wayTo } from "./WayToNode.ts"
 

@@ -1,6 +1,6 @@
 /** Deterministic, valid keys for fake members. */
 import type { Pin } from "../../src/domain/Ids.ts"
-import * as NodeKey from "../../src/domain/peer/NodeKey.ts"
+import * as NodeKey from "../../src/domain/replication/peer/NodeKey.ts"
 
 const cache = new Map<number, { readonly privateKey: NodeKey.PrivateKey; readonly pin: Pin }>()
 

@@ -5,7 +5,7 @@ import {
   type Row,
   type StateReader,
   type Table
-} from "../../src/domain/state/StateTransaction.ts"
+} from "../../src/domain/storage/StateTransaction.ts"
 
 export function pagedRows(reader: StateReader, table: Table, limit: number): ReadonlyArray<Row> {
   const rows: Array<Row> = []

@@ -8,8 +8,8 @@ import type {
   NodeName,
   OpeningId
 } from "../../src/domain/Ids.ts"
-import type { Boot } from "../../src/services/admission/Boot.ts"
-import type { Peer } from "../../src/services/peer/Transport.ts"
+import type { Boot } from "../../src/services/node/Boot.ts"
+import type { Peer } from "../../src/services/replication/Transport.ts"
 import { member } from "../contracts/Transport.ts"
 
 const hex = (first: string, id: number) => `${first}${id}`.padEnd(32, "0")

@@ -1,7 +1,7 @@
 /** A connection between two members, as a pair of framed sockets. */
 import { connect, createServer, type Server, type Socket } from "node:net"
 import * as Effect from "effect/Effect"
-import { PeerSocket } from "../../src/layers/peer/Socket.ts"
+import { PeerSocket } from "../../src/layers/replication/peer/Socket.ts"
 
 /** Opens both ends of a connection. The far end sends nothing unless the test does. */
 export const peerSockets = Effect.gen(function* () {

@@ -5,7 +5,7 @@
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import type { GroupId, LogIndex, Term } from "../../src/domain/Ids.ts"
-import type { Entry } from "../../src/domain/raft/Entry.ts"
+import type { Entry } from "../../src/domain/replication/raft/Entry.ts"
 import * as DataDirectoryLock from "../../src/layers/storage/DataDirectoryLock.ts"
 import * as LogEnvironmentLmdb from "../../src/layers/storage/LogEnvironmentLmdb.ts"
 import * as StateStoreLmdb from "../../src/layers/storage/StateStoreLmdb.ts"

@@ -8,7 +8,7 @@ import * as Effect from "effect/Effect"
 import * as Logger from "effect/Logger"
 import * as Result from "effect/Result"
 import * as StopDeadline from "../../src/layers/command/serve/StopDeadline.ts"
-import * as SecretFile from "../../src/layers/encryption/SecretFile.ts"
+import * as SecretFile from "../../src/layers/encryption/keys/SecretFile.ts"
 
 const [pipe, mode] = process.argv.slice(2)
 

@@ -3,85 +3,91 @@ import { posix } from "node:path"
 import { importsOf, type Rule } from "./ImportRules.ts"
 
 /**
- * The folders that each folder of `src/layers` may import. Every folder may import `runtime` and
- * `decorators`. A row names only folders above it, so there is no cycle.
+ * The folders that each folder of `src/layers` may import. A wing's own files, and each of its subfolders,
+ * have a row. A row names only folders above it, and the rows of a wing stand together. So there is no cycle
+ * between folders, nor between wings.
  */
 export const rooms: Readonly<Record<string, ReadonlyArray<string>>> = {
-  administration: [],
-  cutover: [],
-  locks: [],
-  program: [],
-  socket: [],
+  "base/runtime": [],
+  "base/calls": [],
+  "base/socket": [],
+  "base/wire": ["base/socket"],
+  "base/telemetry": [],
   storage: [],
-  cleanup: ["administration"],
-  "effect-cluster": ["locks", "program"],
-  requests: ["administration"],
-  expiry: ["requests"],
-  telemetry: ["socket"],
-  wire: ["socket"],
-  integrity: ["cleanup", "wire"],
-  client: ["locks", "program", "socket", "wire"],
-  procedures: ["wire", "client"],
-  encryption: ["administration", "telemetry"],
-  peer: ["socket", "telemetry"],
-  rpc: ["socket", "wire"],
-  admission: ["client", "encryption", "peer"],
-  engine: ["encryption"],
-  front: ["socket", "wire", "rpc"],
-  "database-log": ["storage", "telemetry", "engine"],
+  membership: [],
+  "encryption/keys": ["base/telemetry", "membership"],
+  "encryption/cutover": [],
+  "encryption/cleanup": ["membership"],
+  "library/values": [],
+  "library/locks": [],
+  "library/effect-cluster": ["library/values", "library/locks"],
+  client: ["base/socket", "base/wire", "library/values", "library/locks"],
+  procedures: ["base/wire", "library/values", "client"],
+  "replication/peer": ["base/socket", "base/telemetry"],
+  "replication/engine": ["encryption/keys"],
+  "replication/integrity": ["base/wire", "encryption/cleanup"],
+  "replication/postgres": ["base/telemetry", "storage", "replication/engine"],
+  store: ["membership"],
+  "store/expiry": ["store"],
+  "server/rpc": ["base/socket", "base/wire"],
+  "server/forwarding": ["base/socket", "base/wire", "server/rpc"],
+  server: ["base/socket", "base/telemetry"],
+  "node/joining": ["encryption/keys", "client", "replication/peer"],
   node: [
-    "administration",
-    "cutover",
-    "expiry",
-    "integrity",
-    "socket",
+    "base/socket",
+    "base/telemetry",
     "storage",
-    "cleanup",
-    "requests",
-    "telemetry",
-    "procedures",
-    "encryption",
-    "peer",
-    "rpc",
-    "admission",
-    "engine",
-    "front",
-    "database-log"
-  ],
-  operations: ["storage", "client", "procedures", "encryption", "node"],
-  "in-process": ["wire", "client", "procedures", "encryption", "node", "operations"],
-  http: ["locks", "socket", "client", "procedures", "encryption"],
-  command: [
-    "locks",
-    "program",
-    "socket",
-    "storage",
-    "telemetry",
-    "wire",
+    "membership",
+    "encryption/keys",
+    "encryption/cutover",
+    "encryption/cleanup",
     "client",
     "procedures",
-    "encryption",
-    "rpc",
-    "admission",
-    "front",
-    "database-log",
+    "replication/peer",
+    "replication/engine",
+    "replication/integrity",
+    "replication/postgres",
+    "store",
+    "store/expiry",
+    "server/rpc",
+    "server/forwarding",
+    "node/joining"
+  ],
+  "node/restore": ["storage", "encryption/keys", "procedures", "node"],
+  "node/open": ["base/wire", "encryption/keys", "client", "procedures", "node"],
+  http: ["base/socket", "encryption/keys", "library/locks", "client", "procedures"],
+  command: [
+    "base/socket",
+    "base/wire",
+    "base/telemetry",
+    "storage",
+    "encryption/keys",
+    "library/values",
+    "library/locks",
+    "client",
+    "procedures",
+    "replication/postgres",
+    "server/rpc",
+    "server/forwarding",
+    "server",
+    "node/joining",
     "node",
-    "operations",
+    "node/restore",
     "http"
   ]
 }
+
+/** Every folder may import these. */
+const openToAll = ["base/runtime", "base/calls"]
 
 interface File {
   readonly path: string
   readonly text: string
 }
 
-/**
- * Returns `undefined` for a file that is not in a folder of `src/layers`, and for the folders `runtime` and
- * `decorators`, which every folder may import.
- */
+/** The row of a file in `src/layers`. The subfolders of `command` and `http` have no walls. */
 const roomOf = (path: string): string | undefined =>
-  /^src\/layers\/(?!runtime\/|decorators\/)([^/]+)\//.exec(path)?.[1]
+  /^src\/layers\/(command|http|[^/]+(?:\/[^/]+)?)\//.exec(path)?.[1]
 
 /** The paths of the project's files that a file imports, for types too. */
 export const targetsOf = ({ path, text }: File): ReadonlyArray<string> =>
@@ -99,7 +105,7 @@ export const walls: Rule = {
     return targetsOf({ path, text })
       .filter((target) => {
         const entered = roomOf(target)
-        return entered !== undefined && entered !== room && !allowed.includes(entered)
+        return entered !== undefined && ![room, ...openToAll, ...allowed].includes(entered)
       })
       .map((target) => `${room ?? "src/layers"} may not import ${target}`)
   }

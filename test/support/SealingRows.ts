@@ -2,12 +2,12 @@
 import { DataKey } from "../../src/domain/encryption/DataKey.ts"
 import type { KeyLookup } from "../../src/domain/encryption/Envelope.ts"
 import * as SidecarRecord from "../../src/domain/encryption/SidecarRecord.ts"
-import type { Grant } from "../../src/domain/grants/Access.ts"
 import type { ClusterId, GroupId, KeyId, LogIndex, Pin, Revision } from "../../src/domain/Ids.ts"
-import * as Level from "../../src/domain/level/Level.ts"
-import * as Members from "../../src/domain/members/Members.ts"
-import * as MembersRecord from "../../src/domain/members/MembersRecord.ts"
-import type { Table } from "../../src/domain/state/StateTransaction.ts"
+import type { Grant } from "../../src/domain/membership/grants/Access.ts"
+import * as Level from "../../src/domain/membership/level/Level.ts"
+import * as Members from "../../src/domain/membership/members/Members.ts"
+import * as MembersRecord from "../../src/domain/membership/members/MembersRecord.ts"
+import type { Table } from "../../src/domain/storage/StateTransaction.ts"
 
 export interface TableRow {
   readonly table: Table

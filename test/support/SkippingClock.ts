@@ -6,7 +6,7 @@ import * as Clock from "effect/Clock"
 import * as Context from "effect/Context"
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
-import * as MonotonicClock from "../../src/layers/runtime/MonotonicClock.ts"
+import * as MonotonicClock from "../../src/layers/base/runtime/MonotonicClock.ts"
 
 /** A sleep notices a skip after this time. */
 const napMillisMax = 50

@@ -4,7 +4,7 @@
  *
  * Proof: `Simulation.test.ts` and `PowerLoss.test.ts`, which each require such a crash or such a file.
  */
-import { type Options, StateFile } from "../../src/domain/names/StateFile.ts"
+import { type Options, StateFile } from "../../src/domain/encryption/names/StateFile.ts"
 
 /** Applies to every file that is unlocked from now on. Returns a function that restores the real sizes. */
 export function use(sizes: Pick<Options, "nodeBytesMax" | "sweepCount">): () => void {

@@ -1,6 +1,5 @@
 /** Replicated states for snapshot tests, with valid and consistent rows in every table. */
 import * as Effect from "effect/Effect"
-import * as ReplicatedState from "../../src/domain/apply/ReplicatedState.ts"
 import {
   ClusterId,
   type GroupId,
@@ -12,14 +11,15 @@ import {
   type Revision,
   type Term
 } from "../../src/domain/Ids.ts"
-import * as Value from "../../src/domain/kv/Value.ts"
-import type * as Members from "../../src/domain/members/Members.ts"
-import * as Membership from "../../src/domain/raft/Membership.ts"
-import * as SessionRecord from "../../src/domain/session/SessionRecord.ts"
-import { type StateReader, tables } from "../../src/domain/state/StateTransaction.ts"
-import * as SnapshotSource from "../../src/layers/engine/SnapshotSource.ts"
+import type * as Members from "../../src/domain/membership/members/Members.ts"
+import * as ReplicatedState from "../../src/domain/replication/apply/ReplicatedState.ts"
+import * as Membership from "../../src/domain/replication/raft/Membership.ts"
+import { type StateReader, tables } from "../../src/domain/storage/StateTransaction.ts"
+import * as Value from "../../src/domain/store/kv/Value.ts"
+import * as SessionRecord from "../../src/domain/store/session/SessionRecord.ts"
+import * as SnapshotSource from "../../src/layers/replication/engine/SnapshotSource.ts"
 import { Keystore } from "../../src/services/encryption/Keystore.ts"
-import { DamageMark } from "../../src/services/integrity/DamageMark.ts"
+import { DamageMark } from "../../src/services/replication/DamageMark.ts"
 import { StateStore } from "../../src/services/storage/StateStore.ts"
 
 export const groupId = 0 as GroupId

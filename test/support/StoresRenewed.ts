@@ -2,8 +2,8 @@
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import type { GroupId } from "../../src/domain/Ids.ts"
-import * as StateScrub from "../../src/layers/cleanup/StateScrub.ts"
-import { RaftEngine } from "../../src/services/engine/RaftEngine.ts"
+import * as StateScrub from "../../src/layers/encryption/cleanup/StateScrub.ts"
+import { RaftEngine } from "../../src/services/replication/RaftEngine.ts"
 import { RaftLogStore } from "../../src/services/storage/RaftLogStore.ts"
 
 /** An idle engine: it is always between two rounds, so work runs immediately. */

@@ -7,9 +7,9 @@ import * as Layer from "effect/Layer"
 import * as SocketServer from "effect/socket/SocketServer"
 import type { Endpoint } from "../../src/domain/Endpoint.ts"
 import * as Endpoints from "../../src/domain/Endpoint.ts"
-import { NotLeader } from "../../src/domain/engine/Errors.ts"
-import * as NodeFront from "../../src/layers/front/NodeFront.ts"
-import * as RpcServerSocket from "../../src/layers/rpc/ServerSocket.ts"
+import { NotLeader } from "../../src/domain/replication/engine/Errors.ts"
+import * as NodeFront from "../../src/layers/server/forwarding/NodeFront.ts"
+import * as RpcServerSocket from "../../src/layers/server/rpc/ServerSocket.ts"
 import * as Stub from "./ProcessStubServices.ts"
 
 export interface Options {

@@ -4,8 +4,8 @@ import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as SocketServer from "effect/socket/SocketServer"
-import * as NodeFront from "../../src/layers/front/NodeFront.ts"
-import * as RpcServerSocket from "../../src/layers/rpc/ServerSocket.ts"
+import * as NodeFront from "../../src/layers/server/forwarding/NodeFront.ts"
+import * as RpcServerSocket from "../../src/layers/server/rpc/ServerSocket.ts"
 import * as Stub from "./ProcessStubServices.ts"
 
 /** Serves until the scope closes. */

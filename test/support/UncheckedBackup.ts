@@ -1,11 +1,11 @@
 /** A small backup as an earlier release saves it, without verifying a row. The file itself is plaintext. */
 import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"
-import * as ReplicatedState from "../../src/domain/apply/ReplicatedState.ts"
-import { SnapshotChunks } from "../../src/domain/snapshot/SnapshotChunks.ts"
-import { SnapshotFileWriter } from "../../src/domain/snapshot/SnapshotFile.ts"
-import * as SnapshotSource from "../../src/layers/engine/SnapshotSource.ts"
+import * as ReplicatedState from "../../src/domain/replication/apply/ReplicatedState.ts"
+import { SnapshotChunks } from "../../src/domain/replication/snapshot/SnapshotChunks.ts"
+import { SnapshotFileWriter } from "../../src/domain/replication/snapshot/SnapshotFile.ts"
 import { groupId } from "../../src/layers/node/Node.ts"
+import * as SnapshotSource from "../../src/layers/replication/engine/SnapshotSource.ts"
 import { StateStore } from "../../src/services/storage/StateStore.ts"
 
 export const uncheckedBackup = Effect.gen(function* () {

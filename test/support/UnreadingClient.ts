@@ -3,8 +3,8 @@ import { connect, type Socket } from "node:net"
 import * as Effect from "effect/Effect"
 import * as RpcSerialization from "effect/rpc/RpcSerialization"
 import * as Schema from "effect/Schema"
-import { frameBytesMax, SealogApi } from "../../src/domain/api/SealogApi.ts"
 import type * as Endpoint from "../../src/domain/Endpoint.ts"
+import { frameBytesMax, SealogApi } from "../../src/domain/server/api/SealogApi.ts"
 
 export interface UnreadingClient {
   /** Sends `count` requests for the key at once. */

@@ -1,7 +1,7 @@
 /** A client's `Way` to a fake node made of test functions. It uses no network and never retries. */
 import * as Effect from "effect/Effect"
+import type { Rpc } from "../../src/layers/base/wire/Connection.ts"
 import type { Sender } from "../../src/layers/client/Endpoints.ts"
-import type { Rpc } from "../../src/layers/wire/Connection.ts"
 
 type Request = (payload: never) => Effect.Effect<unknown, unknown>
 

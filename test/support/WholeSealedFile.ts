@@ -5,14 +5,18 @@
  * Proof: their planted bugs, and `test/simulation/invariants/SealedNames.test.ts`.
  */
 import * as Result from "effect/Result"
-import { RecordCorrupted } from "../../src/domain/bytes/Errors.ts"
+import { RecordCorrupted } from "../../src/domain/base/bytes/Errors.ts"
 import type { DataKey } from "../../src/domain/encryption/DataKey.ts"
+import { StateFile } from "../../src/domain/encryption/names/StateFile.ts"
+import {
+  namedTables,
+  type StoredReader,
+  type Walk
+} from "../../src/domain/encryption/names/StoredRows.ts"
 import type { GroupId } from "../../src/domain/Ids.ts"
-import * as Value from "../../src/domain/kv/Value.ts"
-import { StateFile } from "../../src/domain/names/StateFile.ts"
-import { namedTables, type StoredReader, type Walk } from "../../src/domain/names/StoredRows.ts"
-import { keyText } from "../../src/domain/state/Changes.ts"
-import { type Row, type Table, tables } from "../../src/domain/state/StateTransaction.ts"
+import { keyText } from "../../src/domain/storage/Changes.ts"
+import { type Row, type Table, tables } from "../../src/domain/storage/StateTransaction.ts"
+import * as Value from "../../src/domain/store/kv/Value.ts"
 
 export interface Content {
   /** The rows of each table, under their names. */

@@ -1,10 +1,15 @@
 /** Describes an application that hangs: its unfinished messages, locks, journal and the runners' output. */
 import * as Effect from "effect/Effect"
 import type * as NodeProcess from "../../scripts/processes/NodeProcess.ts"
-import type { Request } from "../../src/layers/effect-cluster/MessageRecords.ts"
-import * as MessageRecords from "../../src/layers/effect-cluster/MessageRecords.ts"
-import { bytesOf, decodeJson, entriesOf, textOf } from "../../src/layers/effect-cluster/Records.ts"
-import { KvStore } from "../../src/services/requests/KvStore.ts"
+import type { Request } from "../../src/layers/library/effect-cluster/MessageRecords.ts"
+import * as MessageRecords from "../../src/layers/library/effect-cluster/MessageRecords.ts"
+import {
+  bytesOf,
+  decodeJson,
+  entriesOf,
+  textOf
+} from "../../src/layers/library/effect-cluster/Records.ts"
+import { KvStore } from "../../src/services/store/KvStore.ts"
 import type { Event } from "./Journal.ts"
 
 export type Process = NodeProcess.Running & { readonly name: string; readonly port: number }

@@ -19,10 +19,10 @@
  * instead of `0x05 0x01` and `0x05 0x02`.
  */
 import * as Result from "effect/Result"
-import { ByteReader, type Decoded } from "../bytes/ByteReader.ts"
-import { ByteWriter } from "../bytes/ByteWriter.ts"
-import type { Malformed } from "../bytes/Errors.ts"
-import { UnknownOpcode } from "../bytes/Errors.ts"
+import { ByteReader, type Decoded } from "../base/bytes/ByteReader.ts"
+import { ByteWriter } from "../base/bytes/ByteWriter.ts"
+import type { Malformed } from "../base/bytes/Errors.ts"
+import { UnknownOpcode } from "../base/bytes/Errors.ts"
 import type { KeyId, LogIndex } from "../Ids.ts"
 import { invariant } from "../Invariant.ts"
 import * as Limits from "../Limits.ts"

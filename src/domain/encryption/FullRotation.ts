@@ -3,7 +3,7 @@
  * the table `sidecar` (SPEC §8, §18).
  *
  * The record only says which keys are old. It never makes a key safe to delete: the leader checks that anew.
- * Proof: `FullRotation.test.ts`, `test/layers/operations/RotateDataKeys.test.ts`.
+ * Proof: `FullRotation.test.ts`, `test/layers/procedures/RotateDataKeys.test.ts`.
  *
  * Shapes, with sizes in bytes in parentheses:
  * - begin: `0x10 ‖ 0x01 ‖ begunIndex(8)`, which names the previous rotation, or is 0
@@ -11,10 +11,10 @@
  * - the record: `version 0x01 ‖ begunIndex(8) ‖ finishedIndex(8)`
  */
 import type * as Result from "effect/Result"
-import { ByteWriter } from "../bytes/ByteWriter.ts"
-import * as CommandBody from "../bytes/CommandBody.ts"
-import type { RecordCorrupted } from "../bytes/Errors.ts"
-import * as Record from "../bytes/Record.ts"
+import { ByteWriter } from "../base/bytes/ByteWriter.ts"
+import * as CommandBody from "../base/bytes/CommandBody.ts"
+import type { RecordCorrupted } from "../base/bytes/Errors.ts"
+import * as Record from "../base/bytes/Record.ts"
 import type { GroupId, LogIndex } from "../Ids.ts"
 
 export interface FullRotation {

@@ -13,10 +13,10 @@
  */
 
 import type * as Result from "effect/Result"
-import { ByteWriter } from "../bytes/ByteWriter.ts"
-import * as CommandBody from "../bytes/CommandBody.ts"
-import type { RecordCorrupted } from "../bytes/Errors.ts"
-import * as Record from "../bytes/Record.ts"
+import { ByteWriter } from "../base/bytes/ByteWriter.ts"
+import * as CommandBody from "../base/bytes/CommandBody.ts"
+import type { RecordCorrupted } from "../base/bytes/Errors.ts"
+import * as Record from "../base/bytes/Record.ts"
 import type { GroupId, KeyId } from "../Ids.ts"
 
 export type KeyDates = ReadonlyMap<KeyId, number>

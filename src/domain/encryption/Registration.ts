@@ -9,8 +9,8 @@
  * ‖ incarnation(16) ‖ epoch(2) ‖ openingId(16)`. Proof: `Registration.test.ts`.
  */
 import * as Result from "effect/Result"
-import { ByteReader, type Decoded } from "../bytes/ByteReader.ts"
-import { ByteWriter } from "../bytes/ByteWriter.ts"
+import { ByteReader, type Decoded } from "../base/bytes/ByteReader.ts"
+import { ByteWriter } from "../base/bytes/ByteWriter.ts"
 import type { KeyId, LocalEpoch, OpeningId } from "../Ids.ts"
 import { invariant } from "../Invariant.ts"
 import * as Limits from "../Limits.ts"

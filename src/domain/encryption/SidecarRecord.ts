@@ -14,10 +14,10 @@
  * follows the version.
  */
 import * as Result from "effect/Result"
-import { ByteReader } from "../bytes/ByteReader.ts"
-import { ByteWriter } from "../bytes/ByteWriter.ts"
-import type { Malformed, RecordCorrupted } from "../bytes/Errors.ts"
-import * as Record from "../bytes/Record.ts"
+import { ByteReader } from "../base/bytes/ByteReader.ts"
+import { ByteWriter } from "../base/bytes/ByteWriter.ts"
+import type { Malformed, RecordCorrupted } from "../base/bytes/Errors.ts"
+import * as Record from "../base/bytes/Record.ts"
 import type { ClusterId, GroupId, KeyId, LogIndex, Revision } from "../Ids.ts"
 import { invariant } from "../Invariant.ts"
 import * as Limits from "../Limits.ts"

@@ -21,8 +21,8 @@
  */
 import { hkdfSync } from "node:crypto"
 import * as Result from "effect/Result"
-import { ByteReader, type Decoded } from "../bytes/ByteReader.ts"
-import { ByteWriter } from "../bytes/ByteWriter.ts"
+import { ByteReader, type Decoded } from "../base/bytes/ByteReader.ts"
+import { ByteWriter } from "../base/bytes/ByteWriter.ts"
 import { invariant } from "../Invariant.ts"
 import { type DataKey, type DataKeyIdentity, KeyEncryptionKey, keyBytes } from "./DataKey.ts"
 import { EnvelopeRefused } from "./Errors.ts"

@@ -12,8 +12,8 @@
  */
 import { createCipheriv, createDecipheriv } from "node:crypto"
 import * as Result from "effect/Result"
-import { asBuffer } from "../bytes/ByteReader.ts"
-import { ByteWriter } from "../bytes/ByteWriter.ts"
+import { asBuffer } from "../base/bytes/ByteReader.ts"
+import { ByteWriter } from "../base/bytes/ByteWriter.ts"
 import {
   DataKey,
   type DataKeyIdentity,

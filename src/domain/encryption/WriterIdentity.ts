@@ -4,8 +4,8 @@
  * Shape (numbers in parentheses are sizes in bytes): `length(1) ‖ nodeName ‖ incarnation(16)`.
  * Proof: `Registration.test.ts`.
  */
-import type { ByteReader } from "../bytes/ByteReader.ts"
-import type { ByteWriter } from "../bytes/ByteWriter.ts"
+import type { ByteReader } from "../base/bytes/ByteReader.ts"
+import type { ByteWriter } from "../base/bytes/ByteWriter.ts"
 import type { Incarnation, NodeName } from "../Ids.ts"
 import * as Limits from "../Limits.ts"
 

@@ -15,10 +15,10 @@
  *   lastEpoch(2) ‖ openingId(16) ‖ checksum(4)`
  */
 import * as Result from "effect/Result"
-import { asBuffer, ByteReader } from "../bytes/ByteReader.ts"
-import { ByteWriter } from "../bytes/ByteWriter.ts"
-import type { RecordCorrupted } from "../bytes/Errors.ts"
-import * as Record from "../bytes/Record.ts"
+import { asBuffer, ByteReader } from "../base/bytes/ByteReader.ts"
+import { ByteWriter } from "../base/bytes/ByteWriter.ts"
+import type { RecordCorrupted } from "../base/bytes/Errors.ts"
+import * as Record from "../base/bytes/Record.ts"
 import type { GroupId, KeyId, LocalEpoch, OpeningId, WriterId } from "../Ids.ts"
 import * as Limits from "../Limits.ts"
 import * as WriterIdentity from "./WriterIdentity.ts"

@@ -3,7 +3,7 @@
  *
  * A cluster never receives the KEK, so the public key decides. A leader of 2.0.0 accepts such a slot, so
  * every caller and every member checks before it asks the leader.
- * Proof: `test/layers/encryption/ZeroKek.test.ts`.
+ * Proof: `test/layers/encryption/keys/ZeroKek.test.ts`.
  */
 import * as Result from "effect/Result"
 import { KeyEncryptionKey, keyBytes } from "./DataKey.ts"

@@ -5,8 +5,8 @@
  */
 import type * as Effect from "effect/Effect"
 import type { RpcClientError } from "effect/rpc/RpcClientError"
-import * as Operations from "../../domain/api/Operations.ts"
-import type * as Connection from "../wire/Connection.ts"
+import * as Operations from "../../domain/server/api/Operations.ts"
+import type * as Connection from "../base/wire/Connection.ts"
 import type * as Endpoints from "./Endpoints.ts"
 
 /** The operations that have a single response. */

@@ -5,15 +5,16 @@
  * A write that may have been applied is never reported as `NotLeader`. Proof:
  * `test/layers/client/ClientFailure.test.ts`.
  */
+
+import * as Explanation from "../../domain/Explanation.ts"
+import { LeaderLost, NotLeader } from "../../domain/replication/engine/Errors.ts"
 import type {
   ConnectionLost,
   EndpointUnreachable,
   RequestDied,
   WriteOutcomeUnknown
-} from "../../domain/api/Errors.ts"
-import * as FailureMeaning from "../../domain/api/FailureMeaning.ts"
-import * as Explanation from "../../domain/Explanation.ts"
-import { LeaderLost, NotLeader } from "../../domain/engine/Errors.ts"
+} from "../../domain/server/api/Errors.ts"
+import * as FailureMeaning from "../../domain/server/api/FailureMeaning.ts"
 
 type Unsent = EndpointUnreachable
 type Lost = ConnectionLost | RequestDied | WriteOutcomeUnknown

@@ -1,17 +1,17 @@
 /**
  * The connections from one client to its nodes. All services of that client share these connections.
  *
- * Proof: `test/layers/rpc/KvFrames.test.ts`, `test/layers/client/SealogClient.test.ts`.
+ * Proof: `test/layers/server/rpc/KvFrames.test.ts`, `test/layers/client/SealogClient.test.ts`.
  */
 import * as Context from "effect/Context"
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Option from "effect/Option"
-import * as AccessFile from "../../domain/access/AccessFile.ts"
-import type { EndpointUnreachable } from "../../domain/api/Errors.ts"
-import type * as Target from "../../domain/api/Target.ts"
 import * as Limits from "../../domain/Limits.ts"
+import * as AccessFile from "../../domain/membership/access/AccessFile.ts"
+import type { EndpointUnreachable } from "../../domain/server/api/Errors.ts"
+import type * as Target from "../../domain/server/api/Target.ts"
 import * as Endpoints from "./Endpoints.ts"
 import * as LeaderWay from "./LeaderWay.ts"
 

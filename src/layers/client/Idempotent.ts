@@ -7,7 +7,7 @@
  * Proof: `test/layers/client/Idempotent.test.ts`.
  */
 import * as Effect from "effect/Effect"
-import * as FailureMeaning from "../../domain/api/FailureMeaning.ts"
+import * as FailureMeaning from "../../domain/server/api/FailureMeaning.ts"
 import type { Failure } from "./ClientFailure.ts"
 import * as RetrySchedule from "./RetrySchedule.ts"
 

@@ -4,9 +4,9 @@
  * Proof: `test/layers/http/UiActions.test.ts`.
  */
 import * as Effect from "effect/Effect"
-import { EndpointUnreachable } from "../../domain/api/Errors.ts"
-import * as RunningClock from "../runtime/RunningClock.ts"
-import * as Connection from "../wire/Connection.ts"
+import { EndpointUnreachable } from "../../domain/server/api/Errors.ts"
+import * as RunningClock from "../base/runtime/RunningClock.ts"
+import * as Connection from "../base/wire/Connection.ts"
 
 export type Open = typeof Connection.open
 

@@ -6,8 +6,9 @@
  * a slow link counts as service, until an attempt fails.
  * Proof: `test/layers/client/Outage.test.ts`.
  */
-import * as FailureMeaning from "../../domain/api/FailureMeaning.ts"
-import { NotLeader } from "../../domain/engine/Errors.ts"
+
+import { NotLeader } from "../../domain/replication/engine/Errors.ts"
+import * as FailureMeaning from "../../domain/server/api/FailureMeaning.ts"
 import type { Failure } from "./ClientFailure.ts"
 
 /** A shorter silence is not an outage. Without this minimum, a deadline of 0 would let no call be sent. */

@@ -1,6 +1,6 @@
 /**
  * Ends the calls of the promise client when its own node halts. A client retries a stopped node until the
- * deadline, but this node never answers again. Proof: `test/layers/in-process/Open.test.ts`.
+ * deadline, but this node never answers again. Proof: `test/layers/node/open/Open.test.ts`.
  */
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"

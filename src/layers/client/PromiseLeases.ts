@@ -5,11 +5,11 @@ import * as Exit from "effect/Exit"
 import * as Scope from "effect/Scope"
 import { type DurationText, millisOfInput } from "../../domain/DurationText.ts"
 import type { LeaseId } from "../../domain/Ids.ts"
-import { type LeaseStatus, Leases } from "../../services/requests/Leases.ts"
-import * as ByteArguments from "../decorators/ByteArguments.ts"
-import * as OptionArguments from "../decorators/OptionArguments.ts"
-import * as HeldLease from "../locks/HeldLease.ts"
-import * as SealogLeases from "../locks/SealogLeases.ts"
+import { type LeaseStatus, Leases } from "../../services/store/Leases.ts"
+import * as ByteArguments from "../base/calls/ByteArguments.ts"
+import * as OptionArguments from "../base/calls/OptionArguments.ts"
+import * as HeldLease from "../library/locks/HeldLease.ts"
+import * as SealogLeases from "../library/locks/SealogLeases.ts"
 
 /** The `signal` aborts the wait for a call. A request that was already sent may still be applied. */
 type Options = Pick<Effect.RunOptions, "signal">

@@ -1,10 +1,10 @@
 /** The `modify` of the promise client. Proof: `test/layers/client/PromiseClient.test.ts`. */
 import * as Effect from "effect/Effect"
-import type { StoredValue } from "../../domain/machine/ValueStore.ts"
-import type { KvStore } from "../../services/requests/KvStore.ts"
-import * as OptionArguments from "../decorators/OptionArguments.ts"
-import * as KvModify from "../program/KvModify.ts"
-import * as Text from "../program/Text.ts"
+import type { StoredValue } from "../../domain/store/machine/ValueStore.ts"
+import type { KvStore } from "../../services/store/KvStore.ts"
+import * as OptionArguments from "../base/calls/OptionArguments.ts"
+import * as KvModify from "../library/values/KvModify.ts"
+import * as Text from "../library/values/Text.ts"
 import { RunningCallback } from "./RunningCallback.ts"
 
 /** Receives the current text, or `undefined` for a missing key. Returns `undefined` to write nothing. */

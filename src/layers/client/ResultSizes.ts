@@ -5,8 +5,9 @@
  * So transactions share only while this client's results have proved to be small. One large result ends the
  * sharing for good. Proof: `test/layers/client/LargeResults.test.ts`.
  */
-import * as KvFrame from "../../domain/api/KvFrame.ts"
+
 import * as Limits from "../../domain/Limits.ts"
+import * as KvFrame from "../../domain/server/api/KvFrame.ts"
 import { largeMax } from "./SessionWindow.ts"
 
 /** A frame has room for the results of this many transactions with one get. */

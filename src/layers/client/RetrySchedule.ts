@@ -8,9 +8,9 @@
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import * as Schedule from "effect/Schedule"
-import * as FailureMeaning from "../../domain/api/FailureMeaning.ts"
 import * as Backoff from "../../domain/Backoff.ts"
-import * as RunningClock from "../runtime/RunningClock.ts"
+import * as FailureMeaning from "../../domain/server/api/FailureMeaning.ts"
+import * as RunningClock from "../base/runtime/RunningClock.ts"
 
 export const pauseMillis = { min: 10, max: 500 } as const
 const clockAttemptsMax = 5

@@ -9,7 +9,7 @@
  */
 import { invariant } from "../../domain/Invariant.ts"
 import * as Limits from "../../domain/Limits.ts"
-import type { SessionId, SessionSequence } from "../../domain/log/Request.ts"
+import type { SessionId, SessionSequence } from "../../domain/replication/log/Request.ts"
 
 /** The window's size: half the number of results that a node remembers per session. */
 export const openMax = Limits.sessionResultsMax / 2

@@ -11,11 +11,11 @@ import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import * as RcMap from "effect/RcMap"
 import type * as Scope from "effect/Scope"
-import type { EndpointUnreachable } from "../../domain/api/Errors.ts"
 import * as Limits from "../../domain/Limits.ts"
-import { LeaseUnknown } from "../../domain/lease/Errors.ts"
-import * as Detached from "../runtime/Detached.ts"
-import type { RpcConnection } from "../wire/Connection.ts"
+import type { EndpointUnreachable } from "../../domain/server/api/Errors.ts"
+import { LeaseUnknown } from "../../domain/store/lease/Errors.ts"
+import * as Detached from "../base/runtime/Detached.ts"
+import type { RpcConnection } from "../base/wire/Connection.ts"
 
 /** A request is late after this time. After two such waits, the shortest lease has time for a handshake. */
 const lateMillis = 150

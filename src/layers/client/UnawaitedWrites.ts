@@ -2,12 +2,12 @@
  * Tracks a client's abandoned writes until they are answered or revoked (SPEC §23). A client has several
  * frames in flight, perhaps to different nodes. So only a known outcome shows that nothing overtakes a write.
  *
- * Proof: `test/layers/locks/AbandonedWrites.test.ts`.
+ * Proof: `test/layers/library/locks/AbandonedWrites.test.ts`.
  */
 import * as Effect from "effect/Effect"
 import * as Latch from "effect/Latch"
-import type { AbandonedWrites } from "../../services/requests/KvStore.ts"
-import * as RunningClock from "../runtime/RunningClock.ts"
+import type { AbandonedWrites } from "../../services/store/KvStore.ts"
+import * as RunningClock from "../base/runtime/RunningClock.ts"
 
 /** With the default settings, a node answers even a forwarded write within this time. */
 export const waitMillisMax = 10_000

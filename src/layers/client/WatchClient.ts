@@ -4,18 +4,18 @@
  *
  * The client tracks the last revision that it received, including the revisions of empty change sets. On
  * another node, the watch resumes after that revision, and fails if the store has gone back.
- * Proof: `test/contracts/Watch.ts`, `test/layers/requests/WatchAhead.test.ts`, `test/e2e/Watch.test.ts`.
+ * Proof: `test/contracts/Watch.ts`, `test/layers/store/WatchAhead.test.ts`, `test/e2e/Watch.test.ts`.
  */
 import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Stream from "effect/Stream"
-import * as FailureMeaning from "../../domain/api/FailureMeaning.ts"
 import type { Revision } from "../../domain/Ids.ts"
-import * as Txn from "../../domain/kv/Txn.ts"
-import type { ChangeSet } from "../../domain/watch/Change.ts"
-import { Watch, type WatchFailure, type WatchOptions } from "../../services/requests/Watch.ts"
-import * as OutageRetry from "../runtime/OutageRetry.ts"
+import * as FailureMeaning from "../../domain/server/api/FailureMeaning.ts"
+import * as Txn from "../../domain/store/kv/Txn.ts"
+import type { ChangeSet } from "../../domain/store/watch/Change.ts"
+import { Watch, type WatchFailure, type WatchOptions } from "../../services/store/Watch.ts"
+import * as OutageRetry from "../base/runtime/OutageRetry.ts"
 import * as Calls from "./Calls.ts"
 import * as ClientFailure from "./ClientFailure.ts"
 import { ClientTransport } from "./ClientTransport.ts"

@@ -8,7 +8,7 @@ import { constants } from "node:os"
 import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
 import * as Runtime from "effect/Runtime"
-import * as SystemReason from "../operations/SystemReason.ts"
+import * as SystemReason from "../procedures/SystemReason.ts"
 import * as Failure from "./Failure.ts"
 
 export class CommandNotRun extends Data.TaggedError("CommandNotRun")<{

@@ -1,7 +1,7 @@
 /** `sealog compact` returns disk space (SPEC §18). Proof: `test/e2e/Compact.test.ts`. */
 import * as Effect from "effect/Effect"
 import * as Limits from "../../domain/Limits.ts"
-import * as Compact from "../operations/Compact.ts"
+import * as Compact from "../procedures/Compact.ts"
 import * as Client from "./Client.ts"
 import * as Scrub from "./encryption/Scrub.ts"
 import * as Output from "./Output.ts"

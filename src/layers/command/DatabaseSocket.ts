@@ -9,7 +9,7 @@ import dns, { type LookupAddress } from "node:dns"
 import { connect, type LookupFunction, type Socket } from "node:net"
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
-import * as LatestAnswer from "../runtime/LatestAnswer.ts"
+import * as LatestAnswer from "../base/runtime/LatestAnswer.ts"
 
 /** Returns the driver's `stream` option. The driver limits the time to connect. */
 export const opener = Effect.fnUntraced(function* (

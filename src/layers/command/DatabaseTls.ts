@@ -12,12 +12,12 @@ import { type ConnectionOptions, createSecureContext, type SecureContext } from 
 import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"
 import type * as Scope from "effect/Scope"
-import * as TextLines from "../../domain/bytes/TextLines.ts"
-import type { Tls } from "../../domain/database-log/DatabaseUrl.ts"
-import * as SecretFile from "../encryption/SecretFile.ts"
-import * as LatestAnswer from "../runtime/LatestAnswer.ts"
-import * as PathText from "../runtime/PathText.ts"
-import * as UrgentWarning from "../runtime/UrgentWarning.ts"
+import * as TextLines from "../../domain/base/bytes/TextLines.ts"
+import type { Tls } from "../../domain/replication/postgres/DatabaseUrl.ts"
+import * as LatestAnswer from "../base/runtime/LatestAnswer.ts"
+import * as PathText from "../base/runtime/PathText.ts"
+import * as UrgentWarning from "../base/runtime/UrgentWarning.ts"
+import * as SecretFile from "../encryption/keys/SecretFile.ts"
 import { DatabaseRefused } from "./Failure.ts"
 
 export interface DatabaseTls {

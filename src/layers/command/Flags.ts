@@ -8,12 +8,12 @@ import * as Config from "effect/Config"
 import * as Flag from "effect/cli/Flag"
 import * as Option from "effect/Option"
 import * as Schema from "effect/Schema"
-import * as Target from "../../domain/api/Target.ts"
 import * as DurationText from "../../domain/DurationText.ts"
 import * as Endpoint from "../../domain/Endpoint.ts"
 import * as Pkcs11Uri from "../../domain/encryption/Pkcs11Uri.ts"
 import { type LogIndex, NodeName } from "../../domain/Ids.ts"
 import * as Limits from "../../domain/Limits.ts"
+import * as Target from "../../domain/server/api/Target.ts"
 
 /**
  * The flags that have an environment variable. A process loads only its own command, but must know the

@@ -1,7 +1,7 @@
 /**
  * Loads the KEK for a command. All commands, including `serve`, share the same `--kek-…` flags.
  *
- * Proof: `test/layers/admission/StartUpGuards.test.ts`, `test/e2e/KekSource.test.ts`.
+ * Proof: `test/layers/node/joining/StartUpGuards.test.ts`, `test/e2e/KekSource.test.ts`.
  */
 import * as Context from "effect/Context"
 import type * as Flag from "effect/cli/Flag"
@@ -13,11 +13,11 @@ import type { KeyEncryptionKey } from "../../domain/encryption/DataKey.ts"
 import type { KekUnavailable } from "../../domain/encryption/Errors.ts"
 import type { Pkcs11Key } from "../../domain/encryption/Pkcs11Uri.ts"
 import { KekProvider } from "../../services/encryption/KekProvider.ts"
-import * as KekProviderCommand from "../encryption/KekProviderCommand.ts"
-import * as KekProviderEnvironment from "../encryption/KekProviderEnvironment.ts"
-import * as KekProviderFile from "../encryption/KekProviderFile.ts"
-import * as KekProviderNone from "../encryption/KekProviderNone.ts"
-import * as KekProviderPkcs11 from "../encryption/KekProviderPkcs11.ts"
+import * as KekProviderCommand from "../encryption/keys/KekProviderCommand.ts"
+import * as KekProviderEnvironment from "../encryption/keys/KekProviderEnvironment.ts"
+import * as KekProviderFile from "../encryption/keys/KekProviderFile.ts"
+import * as KekProviderNone from "../encryption/keys/KekProviderNone.ts"
+import * as KekProviderPkcs11 from "../encryption/keys/KekProviderPkcs11.ts"
 import * as Arguments from "./Arguments.ts"
 import { TwoKekSources } from "./Failure.ts"
 import * as Flags from "./Flags.ts"

@@ -10,7 +10,7 @@ import { type ChildProcess, spawn } from "node:child_process"
 import { isatty } from "node:tty"
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
-import * as RunningClock from "../runtime/RunningClock.ts"
+import * as RunningClock from "../base/runtime/RunningClock.ts"
 import * as Failure from "./Failure.ts"
 
 export interface Keyboard {

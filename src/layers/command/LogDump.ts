@@ -6,17 +6,17 @@
  * Proof: `test/e2e/Admin.test.ts`.
  */
 import * as Effect from "effect/Effect"
-import * as ReplicatedState from "../../domain/apply/ReplicatedState.ts"
-import * as EntrySealing from "../../domain/audit/EntrySealing.ts"
+import * as EntrySealing from "../../domain/encryption/audit/EntrySealing.ts"
 import type { LogIndex } from "../../domain/Ids.ts"
 import * as Limits from "../../domain/Limits.ts"
-import type { Entry } from "../../domain/raft/Entry.ts"
-import * as Position from "../../domain/raft/Position.ts"
+import * as ReplicatedState from "../../domain/replication/apply/ReplicatedState.ts"
+import type { Entry } from "../../domain/replication/raft/Entry.ts"
+import * as Position from "../../domain/replication/raft/Position.ts"
 import { RaftLogStore } from "../../services/storage/RaftLogStore.ts"
 import { StateStore } from "../../services/storage/StateStore.ts"
+import { attempt } from "../base/runtime/SynchronousFailure.ts"
 import { groupId } from "../node/Node.ts"
 import * as StoppedNode from "../node/StoppedNode.ts"
-import { attempt } from "../runtime/SynchronousFailure.ts"
 
 /** One line of a dump. */
 export interface DumpedEntry {

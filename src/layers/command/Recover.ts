@@ -52,8 +52,8 @@ export const command = Command.make(
     ...flags
   }) {
     yield* ConfigFile.requireComplete(flags)
-    const { recover } = yield* Effect.promise(() => import("../operations/Recovery.ts"))
-    const { warningsOf } = yield* Effect.promise(() => import("../operations/SnapshotRestore.ts"))
+    const { recover } = yield* Effect.promise(() => import("../node/restore/Recovery.ts"))
+    const { warningsOf } = yield* Effect.promise(() => import("../node/restore/SnapshotRestore.ts"))
     const beginSealed = !flags.beginInPlaintext
     const result = yield* Effect.provide(
       Progress.metered(

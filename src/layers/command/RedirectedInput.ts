@@ -5,7 +5,7 @@ import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import * as Stream from "effect/Stream"
 import * as Limits from "../../domain/Limits.ts"
-import * as InputFile from "../operations/InputFile.ts"
+import * as InputFile from "../procedures/InputFile.ts"
 import { CommandProcess } from "./Process.ts"
 
 const pieceBytes = 64 * Limits.kibibyte

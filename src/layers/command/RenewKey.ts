@@ -5,7 +5,7 @@
  * Proof: `test/e2e/Compromised.test.ts`.
  */
 import * as Effect from "effect/Effect"
-import * as RenewKey from "../operations/RenewKey.ts"
+import * as RenewKey from "../procedures/RenewKey.ts"
 import * as Client from "./Client.ts"
 import * as Output from "./Output.ts"
 import * as Warnings from "./Warnings.ts"

@@ -5,7 +5,7 @@
  * Proof: `test/layers/command/RestoredAccess.test.ts`.
  */
 import * as KeySlot from "../../domain/encryption/KeySlot.ts"
-import type { Restored } from "../operations/SnapshotRestore.ts"
+import type { Restored } from "../node/restore/SnapshotRestore.ts"
 
 /** Returns the fields for the command's JSON. */
 export const jsonOf = ({ clients, fingerprint, slots = [] }: Restored): object => ({

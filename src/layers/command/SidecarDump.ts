@@ -4,8 +4,8 @@
  * Proof: `test/e2e/Admin.test.ts`.
  */
 import * as Effect from "effect/Effect"
-import * as ReplicatedState from "../../domain/apply/ReplicatedState.ts"
-import { EncryptionStateMissing } from "../../domain/state/Errors.ts"
+import * as ReplicatedState from "../../domain/replication/apply/ReplicatedState.ts"
+import { EncryptionStateMissing } from "../../domain/storage/Errors.ts"
 import { StateStore } from "../../services/storage/StateStore.ts"
 import { groupId } from "../node/Node.ts"
 import * as StoppedNode from "../node/StoppedNode.ts"

@@ -1,11 +1,11 @@
 /**
  * The flag `--skip-damaged`, and the report of what a command has left out (SPEC §26).
  *
- * Proof: `test/layers/operations/SkipDamaged.test.ts`.
+ * Proof: `test/layers/node/restore/SkipDamaged.test.ts`.
  */
 import * as Effect from "effect/Effect"
 import type { LeaseId } from "../../domain/Ids.ts"
-import type { LostKeys } from "../../domain/kv/LostKeys.ts"
+import type { LostKeys } from "../../domain/store/kv/LostKeys.ts"
 import * as Flags from "./Flags.ts"
 import * as Output from "./Output.ts"
 

@@ -12,7 +12,7 @@ import * as NodeHttpServerRequest from "@effect/platform-node/NodeHttpServerRequ
 import * as Effect from "effect/Effect"
 import * as HttpServerRequest from "effect/http/HttpServerRequest"
 import * as Latch from "effect/Latch"
-import type { Connection } from "../socket/HttpConnections.ts"
+import type { Connection } from "../base/socket/HttpConnections.ts"
 import * as KvHttpApi from "./KvHttpApi.ts"
 import type { Listener, Middleware } from "./LoopbackServer.ts"
 

@@ -5,8 +5,8 @@
  * report none between two steps or two members. So a run counts as stopped only after a time without work.
  * Proof: `test/layers/http/EncryptionProgress.test.ts`.
  */
-import type { NodeStatus } from "../../domain/api/AdminApi.ts"
-import type { MemberStatus } from "../../domain/api/MemberApi.ts"
+import type { NodeStatus } from "../../domain/server/api/AdminApi.ts"
+import type { MemberStatus } from "../../domain/server/api/MemberApi.ts"
 import * as EncryptEverything from "../procedures/EncryptEverything.ts"
 
 /** How long a run may show no work. It covers a transfer of the leadership, and the copy of a log. */

@@ -20,13 +20,13 @@ import * as HttpServerResponse from "effect/http/HttpServerResponse"
 import * as HttpTraceContext from "effect/http/HttpTraceContext"
 import * as Layer from "effect/Layer"
 import * as Option from "effect/Option"
-import { ListenFailure } from "../../domain/api/Errors.ts"
 import * as Endpoint from "../../domain/Endpoint.ts"
 import { invariant } from "../../domain/Invariant.ts"
-import * as RunningClock from "../runtime/RunningClock.ts"
-import * as HttpConnections from "../socket/HttpConnections.ts"
-import * as HttpHost from "../socket/HttpHost.ts"
-import { LinkPace } from "../socket/LinkPace.ts"
+import { ListenFailure } from "../../domain/server/api/Errors.ts"
+import * as RunningClock from "../base/runtime/RunningClock.ts"
+import * as HttpConnections from "../base/socket/HttpConnections.ts"
+import * as HttpHost from "../base/socket/HttpHost.ts"
+import { LinkPace } from "../base/socket/LinkPace.ts"
 
 export const connectionsMax = 1_536
 /**

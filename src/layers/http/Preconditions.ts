@@ -7,8 +7,8 @@
 import * as Effect from "effect/Effect"
 import * as HttpServerResponse from "effect/http/HttpServerResponse"
 import type { Revision } from "../../domain/Ids.ts"
-import type { Compare } from "../../domain/kv/Txn.ts"
 import * as Limits from "../../domain/Limits.ts"
+import type { Compare } from "../../domain/store/kv/Txn.ts"
 import * as KvHttpApi from "./KvHttpApi.ts"
 
 export interface Headers {

@@ -4,7 +4,7 @@
  * `EncryptionProgress` follows the steps of the encryption, which the page shows one by one.
  * Proof: `test/layers/http/RunningSteps.test.ts`.
  */
-import type * as Health from "../../domain/api/Health.ts"
+import type * as Health from "../../domain/server/api/Health.ts"
 import { idleMillisMax } from "./EncryptionProgress.ts"
 
 /** Follows the polls of one cluster. Mutable. */

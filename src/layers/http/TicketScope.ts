@@ -6,10 +6,10 @@
 import { isUtf8 } from "node:buffer"
 import * as Effect from "effect/Effect"
 import * as Schema from "effect/Schema"
-import * as PrefixPattern from "../../domain/grants/PrefixPattern.ts"
 import type { Revision } from "../../domain/Ids.ts"
-import * as JsonBytes from "../../domain/kv/JsonBytes.ts"
-import * as Span from "../../domain/kv/Span.ts"
+import * as PrefixPattern from "../../domain/membership/grants/PrefixPattern.ts"
+import * as JsonBytes from "../../domain/store/kv/JsonBytes.ts"
+import * as Span from "../../domain/store/kv/Span.ts"
 import * as KvHttpApi from "./KvHttpApi.ts"
 import type { Scope } from "./Tickets.ts"
 

@@ -8,8 +8,8 @@
  */
 import * as Effect from "effect/Effect"
 import type { Revision } from "../../domain/Ids.ts"
-import type { Span } from "../../domain/kv/Span.ts"
-import * as MonotonicClock from "../runtime/MonotonicClock.ts"
+import type { Span } from "../../domain/store/kv/Span.ts"
+import * as MonotonicClock from "../base/runtime/MonotonicClock.ts"
 import * as Tokens from "./Tokens.ts"
 
 export const lifeSeconds = 60

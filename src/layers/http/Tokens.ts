@@ -10,9 +10,9 @@ import { hash, randomBytes, timingSafeEqual } from "node:crypto"
 import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"
-import * as TextLines from "../../domain/bytes/TextLines.ts"
-import * as SecretFile from "../encryption/SecretFile.ts"
-import * as PathText from "../runtime/PathText.ts"
+import * as TextLines from "../../domain/base/bytes/TextLines.ts"
+import * as PathText from "../base/runtime/PathText.ts"
+import * as SecretFile from "../encryption/keys/SecretFile.ts"
 
 export interface Token {
   readonly name: string

@@ -3,7 +3,7 @@
  *
  * The browser only displays the result. Proof: `test/layers/http/UiState.test.ts`.
  */
-import * as Health from "../../domain/api/Health.ts"
+import * as Health from "../../domain/server/api/Health.ts"
 import * as EncryptEverything from "../procedures/EncryptEverything.ts"
 import type { Attention, ClusterView } from "./ClusterView.ts"
 import type { Progress } from "./EncryptionProgress.ts"

@@ -6,7 +6,7 @@
  */
 import * as Effect from "effect/Effect"
 import * as Schedule from "effect/Schedule"
-import type { RaftEngine } from "../../services/engine/RaftEngine.ts"
+import type { RaftEngine } from "../../services/replication/RaftEngine.ts"
 
 const pauseMillis = 100
 

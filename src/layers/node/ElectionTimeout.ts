@@ -4,7 +4,7 @@
  * Members may differ, because Raft's safety depends on no time-out.
  * Proof: `test/layers/node/ElectionTimeout.test.ts`, `test/e2e/ElectionTimeout.test.ts`.
  */
-import * as Failover from "../../domain/engine/Failover.ts"
+import * as Failover from "../../domain/replication/engine/Failover.ts"
 import type { NodeSettings } from "../../services/node/NodeConfig.ts"
 import { defaults } from "./NodeConfigLive.ts"
 

@@ -3,7 +3,6 @@
  * `Sealog` exports them, and `NodeWithParts` uses the same types.
  */
 import type * as Layer from "effect/Layer"
-import type { ListenFailure } from "../../domain/api/Errors.ts"
 import type {
   EnvelopeCutoverDivergence,
   KekMismatch,
@@ -13,8 +12,9 @@ import type {
   SidecarOfAnotherCommit
 } from "../../domain/encryption/Errors.ts"
 import type { NodeName } from "../../domain/Ids.ts"
-import type { AdmissionRefused } from "../../domain/peer/Errors.ts"
+import type { AdmissionRefused } from "../../domain/replication/peer/Errors.ts"
 import type { SettingRefused } from "../../domain/SettingRefused.ts"
+import type { ListenFailure } from "../../domain/server/api/Errors.ts"
 import type {
   AppliedIndexOutsideLog,
   DataDirectoryFailure,
@@ -24,19 +24,19 @@ import type {
   DiskFullFailure,
   FileSystemNotDurable,
   FormatVersionUnknown
-} from "../../domain/state/Errors.ts"
-import type { ClusterAdmin } from "../../services/administration/ClusterAdmin.ts"
-import type { Leadership } from "../../services/administration/Leadership.ts"
-import type { Cutover } from "../../services/cutover/Cutover.ts"
+} from "../../domain/storage/Errors.ts"
+import type { Cutover } from "../../services/encryption/Cutover.ts"
 import type { EncryptionAdmin } from "../../services/encryption/EncryptionAdmin.ts"
-import type { EngineFailure } from "../../services/engine/EngineFailure.ts"
+import type { ClusterAdmin } from "../../services/membership/ClusterAdmin.ts"
+import type { Leadership } from "../../services/membership/Leadership.ts"
 import type { Csprng } from "../../services/node/Csprng.ts"
 import type { NodeSettingsInput } from "../../services/node/NodeConfig.ts"
 import type { NodeStatus } from "../../services/node/NodeStatus.ts"
-import type { KvStore } from "../../services/requests/KvStore.ts"
-import type { Leases } from "../../services/requests/Leases.ts"
-import type { Replica } from "../../services/requests/Replica.ts"
-import type { Watch } from "../../services/requests/Watch.ts"
+import type { EngineFailure } from "../../services/replication/EngineFailure.ts"
+import type { KvStore } from "../../services/store/KvStore.ts"
+import type { Leases } from "../../services/store/Leases.ts"
+import type { Replica } from "../../services/store/Replica.ts"
+import type { Watch } from "../../services/store/Watch.ts"
 import type { MemoryDisk } from "../storage/MemoryDisk.ts"
 import type { Replacements } from "./NodeParts.ts"
 

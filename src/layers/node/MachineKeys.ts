@@ -8,11 +8,11 @@
  */
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
-import type * as KvFrame from "../../domain/api/KvFrame.ts"
-import { AccessDenied } from "../../domain/grants/Errors.ts"
-import * as Span from "../../domain/kv/Span.ts"
+import { AccessDenied } from "../../domain/membership/grants/Errors.ts"
 import type { SettingRefused } from "../../domain/SettingRefused.ts"
-import { type ExpiringTxnOptions, KvStore } from "../../services/requests/KvStore.ts"
+import type * as KvFrame from "../../domain/server/api/KvFrame.ts"
+import * as Span from "../../domain/store/kv/Span.ts"
+import { type ExpiringTxnOptions, KvStore } from "../../services/store/KvStore.ts"
 import type { MachineOptions } from "./EmbeddedNode.ts"
 import { invalid } from "./SettingRules.ts"
 

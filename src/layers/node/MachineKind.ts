@@ -3,26 +3,26 @@
  * assembles a node takes a `MachineKind`. This file contains all the layers that differ between the two
  * kinds. `KvWithMachine` derives a third kind, which runs both.
  *
- * Proof: `test/layers/node/Sealog.test.ts`, `test/layers/decorators/ServiceSpans.test.ts`.
+ * Proof: `test/layers/node/Sealog.test.ts`, `test/layers/base/calls/ServiceSpans.test.ts`.
  */
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Result from "effect/Result"
-import * as Expiry from "../../domain/expiry/Expiry.ts"
-import * as Command from "../../domain/kv/Command.ts"
-import * as KvMachine from "../../domain/kv/KvMachine.ts"
-import * as Level from "../../domain/level/Level.ts"
-import type { Leases } from "../../services/requests/Leases.ts"
-import { Replica } from "../../services/requests/Replica.ts"
-import { StateMachine } from "../../services/requests/StateMachine.ts"
-import * as LeadershipLive from "../administration/LeadershipLive.ts"
-import * as ByteArguments from "../decorators/ByteArguments.ts"
-import * as ServiceSpans from "../decorators/ServiceSpans.ts"
-import * as NodeFront from "../front/NodeFront.ts"
-import * as KvStoreLive from "../requests/KvStoreLive.ts"
-import * as KvStoreNone from "../requests/KvStoreNone.ts"
-import * as LeasesLive from "../requests/LeasesLive.ts"
-import * as WatchLive from "../requests/WatchLive.ts"
+import * as Level from "../../domain/membership/level/Level.ts"
+import * as Expiry from "../../domain/store/expiry/Expiry.ts"
+import * as Command from "../../domain/store/kv/Command.ts"
+import * as KvMachine from "../../domain/store/kv/KvMachine.ts"
+import type { Leases } from "../../services/store/Leases.ts"
+import { Replica } from "../../services/store/Replica.ts"
+import { StateMachine } from "../../services/store/StateMachine.ts"
+import * as ByteArguments from "../base/calls/ByteArguments.ts"
+import * as ServiceSpans from "../base/calls/ServiceSpans.ts"
+import * as LeadershipLive from "../membership/LeadershipLive.ts"
+import * as NodeFront from "../server/forwarding/NodeFront.ts"
+import * as KvStoreLive from "../store/KvStoreLive.ts"
+import * as KvStoreNone from "../store/KvStoreNone.ts"
+import * as LeasesLive from "../store/LeasesLive.ts"
+import * as WatchLive from "../store/WatchLive.ts"
 import * as DeadHolders from "./DeadHolders.ts"
 
 /**

@@ -9,12 +9,12 @@
 import * as Predicate from "effect/Predicate"
 import * as Runtime from "effect/Runtime"
 import * as Schema from "effect/Schema"
-import type { SharedLogFenced } from "../../domain/database-log/Errors.ts"
-import { exitCode } from "../../domain/engine/Halt.ts"
 import { isBug } from "../../domain/Invariant.ts"
-import { preferFenced } from "../../domain/log/Errors.ts"
 import * as ReadableError from "../../domain/ReadableError.ts"
-import type { EngineFailure } from "../../services/engine/EngineFailure.ts"
+import { exitCode } from "../../domain/replication/engine/Halt.ts"
+import { preferFenced } from "../../domain/replication/log/Errors.ts"
+import type { SharedLogFenced } from "../../domain/replication/postgres/Errors.ts"
+import type { EngineFailure } from "../../services/replication/EngineFailure.ts"
 
 /**
  * The node halted on an unexpected error. Unless memory ran out, this is a bug in the node, or in a layer

@@ -1,7 +1,7 @@
 /**
  * The error that a layer fails with if one of its options cannot be parsed.
  *
- * Proof: `test/layers/in-process/Open.test.ts`.
+ * Proof: `test/layers/node/open/Open.test.ts`.
  */
 import * as Schema from "effect/Schema"
 import * as ReadableError from "../../domain/ReadableError.ts"

@@ -3,7 +3,7 @@
  *
  * The service is separate from `ClientWay`, because one program can have both a node and a client of another
  * cluster. The order of its layers must not decide which of the two a procedure encrypts.
- * Proof: `test/layers/operations/NodeProcedures.test.ts`.
+ * Proof: `test/layers/node/NodeProcedures.test.ts`.
  */
 import * as Context from "effect/Context"
 import * as Deferred from "effect/Deferred"
@@ -11,12 +11,12 @@ import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Layer from "effect/Layer"
 import * as Scope from "effect/Scope"
-import { NodeStopped } from "../../domain/engine/Errors.ts"
-import { AppliedState, type JobCondition } from "../../services/engine/AppliedState.ts"
-import { RaftEngine } from "../../services/engine/RaftEngine.ts"
-import { Replica } from "../../services/requests/Replica.ts"
-import { Telemetry } from "../../services/telemetry/Telemetry.ts"
-import * as Handlers from "../rpc/Handlers.ts"
+import { NodeStopped } from "../../domain/replication/engine/Errors.ts"
+import { Telemetry } from "../../services/base/Telemetry.ts"
+import { AppliedState, type JobCondition } from "../../services/replication/AppliedState.ts"
+import { RaftEngine } from "../../services/replication/RaftEngine.ts"
+import { Replica } from "../../services/store/Replica.ts"
+import * as Handlers from "../server/rpc/Handlers.ts"
 
 /** A client with one method for each operation of the API. */
 type Rpc = Effect.Success<ReturnType<typeof Handlers.clientInProcess>>

@@ -8,7 +8,7 @@
  */
 import * as Effect from "effect/Effect"
 import { NodeStatus } from "../../services/node/NodeStatus.ts"
-import type { Replica } from "../../services/requests/Replica.ts"
+import type { Replica } from "../../services/store/Replica.ts"
 import type { NodeHalted } from "./NodeHalted.ts"
 import * as Sealog from "./Sealog.ts"
 

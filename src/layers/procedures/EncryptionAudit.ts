@@ -7,10 +7,10 @@
  * `test/e2e/Audit.test.ts`.
  */
 
-import type { AuditedMember, ClusterAudit } from "../../domain/api/AuditApi.ts"
-import type * as FileHistory from "../../domain/audit/FileHistory.ts"
-import * as MemberAudit from "../../domain/audit/MemberAudit.ts"
+import type * as FileHistory from "../../domain/encryption/audit/FileHistory.ts"
+import * as MemberAudit from "../../domain/encryption/audit/MemberAudit.ts"
 import * as PrintableText from "../../domain/PrintableText.ts"
+import type { AuditedMember, ClusterAudit } from "../../domain/server/api/AuditApi.ts"
 
 export const isCleanMember = ({ audit }: AuditedMember): boolean =>
   audit !== undefined && MemberAudit.leftOf(audit).length === 0

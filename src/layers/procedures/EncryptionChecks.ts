@@ -5,7 +5,7 @@
  * `test/layers/procedures/EncryptionChecks.test.ts`, `test/layers/client/RestartFindings.test.ts`.
  */
 import * as Effect from "effect/Effect"
-import type * as Health from "../../domain/api/Health.ts"
+import type * as Health from "../../domain/server/api/Health.ts"
 import * as RestartFindings from "../client/RestartFindings.ts"
 import * as LevelCheck from "./LevelCheck.ts"
 import type { Client } from "./ProcedureClient.ts"

@@ -5,10 +5,10 @@
  * Proof: `test/layers/procedures/LevelCheck.test.ts`.
  */
 import * as Effect from "effect/Effect"
-import type { NodeStatus } from "../../domain/api/AdminApi.ts"
-import { CapabilityCheckFailed } from "../../domain/capability/Errors.ts"
-import * as Formats from "../../domain/capability/Formats.ts"
-import * as Level from "../../domain/level/Level.ts"
+import { CapabilityCheckFailed } from "../../domain/encryption/capability/Errors.ts"
+import * as Formats from "../../domain/encryption/capability/Formats.ts"
+import * as Level from "../../domain/membership/level/Level.ts"
+import type { NodeStatus } from "../../domain/server/api/AdminApi.ts"
 import { afterKeyChanges, allStatuses, type Client, untilKnown } from "./ProcedureClient.ts"
 
 const supportOf = ({ newestLevel = Level.automatic }: NodeStatus): number => newestLevel

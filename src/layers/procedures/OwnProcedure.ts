@@ -1,15 +1,15 @@
 /**
  * Runs a procedure on a node in this process, through the node's RPC handlers and without a port.
  *
- * Proof: `test/layers/operations/NodeProcedures.test.ts`.
+ * Proof: `test/layers/node/NodeProcedures.test.ts`.
  */
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
 import * as Stream from "effect/Stream"
-import type { NodeStopped } from "../../domain/engine/Errors.ts"
-import type { Replica } from "../../services/requests/Replica.ts"
+import type { NodeStopped } from "../../domain/replication/engine/Errors.ts"
+import type { Replica } from "../../services/store/Replica.ts"
+import * as Connection from "../base/wire/Connection.ts"
 import * as RpcClientSocket from "../client/RpcClientSocket.ts"
-import * as Connection from "../wire/Connection.ts"
 import { type Client, untilKnown } from "./ProcedureClient.ts"
 
 /** The service `OwnNode` has this shape. */

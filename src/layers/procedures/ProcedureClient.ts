@@ -1,16 +1,16 @@
 /**
  * The client through which procedures send requests. Both the command line and the library use it.
  *
- * Proof: `test/layers/procedures/LevelCheck.test.ts`, `test/layers/operations/NodeProcedures.test.ts`.
+ * Proof: `test/layers/procedures/LevelCheck.test.ts`, `test/layers/node/NodeProcedures.test.ts`.
  */
 
 import * as Effect from "effect/Effect"
 import * as RpcClient from "effect/rpc/RpcClient"
 import * as Stream from "effect/Stream"
-import { patienceHeader } from "../../domain/api/AdminApi.ts"
-import * as FailureMeaning from "../../domain/api/FailureMeaning.ts"
-import { NotLeader } from "../../domain/engine/Errors.ts"
-import type { JobCondition } from "../../services/engine/AppliedState.ts"
+import { NotLeader } from "../../domain/replication/engine/Errors.ts"
+import { patienceHeader } from "../../domain/server/api/AdminApi.ts"
+import * as FailureMeaning from "../../domain/server/api/FailureMeaning.ts"
+import type { JobCondition } from "../../services/replication/AppliedState.ts"
 import { ClientTransport } from "../client/ClientTransport.ts"
 import * as Idempotent from "../client/Idempotent.ts"
 import * as RpcClientSocket from "../client/RpcClientSocket.ts"

@@ -7,9 +7,9 @@
  */
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
+import { ScrubHeldUp, type ScrubSpaceLow } from "../../domain/encryption/scrub/Errors.ts"
+import type { PlaintextKind, Planned } from "../../domain/encryption/scrub/ScrubPlan.ts"
 import type { LogIndex, MemberId, NodeName } from "../../domain/Ids.ts"
-import { ScrubHeldUp, type ScrubSpaceLow } from "../../domain/scrub/Errors.ts"
-import type { PlaintextKind, Planned } from "../../domain/scrub/ScrubPlan.ts"
 import type { Report } from "./Procedure.ts"
 import type { Client } from "./ProcedureClient.ts"
 import * as ScrubWait from "./ScrubWait.ts"

@@ -7,12 +7,12 @@
  * Proof: `test/layers/procedures/RoomCheck.test.ts`.
  */
 import * as Effect from "effect/Effect"
-import type { SurveyedNode } from "../../domain/api/AdminApi.ts"
-import type { SuccessOf } from "../../domain/api/Operations.ts"
-import { SpaceLow } from "../../domain/engine/Errors.ts"
+import { ScrubSpaceLow } from "../../domain/encryption/scrub/Errors.ts"
 import type { NodeName } from "../../domain/Ids.ts"
-import { ScrubSpaceLow } from "../../domain/scrub/Errors.ts"
-import { quotaRemedy } from "../../domain/state/StoreSize.ts"
+import { SpaceLow } from "../../domain/replication/engine/Errors.ts"
+import type { SurveyedNode } from "../../domain/server/api/AdminApi.ts"
+import type { SuccessOf } from "../../domain/server/api/Operations.ts"
+import { quotaRemedy } from "../../domain/storage/StoreSize.ts"
 import { type Client, untilKnown } from "./ProcedureClient.ts"
 
 /** The room of a member that has work left. */

@@ -6,12 +6,12 @@
  */
 import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"
-import type { NodeStatus } from "../../domain/api/AdminApi.ts"
-import * as FailureMeaning from "../../domain/api/FailureMeaning.ts"
+import { ScrubHeldUp, ScrubNotDone } from "../../domain/encryption/scrub/Errors.ts"
 import type { NodeName } from "../../domain/Ids.ts"
-import * as Lag from "../../domain/members/Lag.ts"
-import { ScrubHeldUp, ScrubNotDone } from "../../domain/scrub/Errors.ts"
-import * as RunningClock from "../runtime/RunningClock.ts"
+import * as Lag from "../../domain/membership/members/Lag.ts"
+import type { NodeStatus } from "../../domain/server/api/AdminApi.ts"
+import * as FailureMeaning from "../../domain/server/api/FailureMeaning.ts"
+import * as RunningClock from "../base/runtime/RunningClock.ts"
 import type { Report } from "./Procedure.ts"
 import { allStatuses, type Client, untilKnown } from "./ProcedureClient.ts"
 

@@ -5,7 +5,7 @@
  */
 import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"
-import { DataDirectoryFailure } from "../../domain/state/Errors.ts"
+import { DataDirectoryFailure } from "../../domain/storage/Errors.ts"
 
 /** Returns `undefined` if `read` throws. */
 export const orUndefined = <A>(read: () => A): A | undefined =>

@@ -14,7 +14,7 @@ import * as Limits from "../../domain/Limits.ts"
 import { Csprng } from "../../services/node/Csprng.ts"
 import { NodeConfig } from "../../services/node/NodeConfig.ts"
 import { FreeSpace } from "../../services/storage/FreeSpace.ts"
-import * as Periodic from "../runtime/Periodic.ts"
+import * as Periodic from "../base/runtime/Periodic.ts"
 
 export const fileName = "BALLAST"
 

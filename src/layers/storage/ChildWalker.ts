@@ -1,11 +1,11 @@
 /**
  * Walks the tables of a damaged LMDB file in a child process, and replaces each child that dies (SPEC §26).
  *
- * Proof: `test/layers/operations/RescueBasics.test.ts`, `test/layers/operations/Rescue.test.ts`.
+ * Proof: `test/layers/node/restore/RescueBasics.test.ts`, `test/layers/node/restore/Rescue.test.ts`.
  */
 import { createInterface } from "node:readline"
 import * as Limits from "../../domain/Limits.ts"
-import { keyBytesMax } from "../../domain/state/StateTransaction.ts"
+import { keyBytesMax } from "../../domain/storage/StateTransaction.ts"
 import * as LmdbChild from "./LmdbChild.ts"
 
 /** Keys are in hex, which sorts as their bytes do. */

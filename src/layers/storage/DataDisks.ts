@@ -6,7 +6,7 @@
  */
 import { existsSync, readFileSync, realpathSync, statSync } from "node:fs"
 import { dirname, join } from "node:path"
-import * as FileSystem from "../../domain/state/FileSystem.ts"
+import * as FileSystem from "../../domain/storage/FileSystem.ts"
 import { orUndefined } from "./Attempt.ts"
 
 /**

@@ -7,7 +7,7 @@
 import { existsSync, lstatSync, readdirSync, renameSync, rmSync } from "node:fs"
 import { join } from "node:path"
 import * as Effect from "effect/Effect"
-import type { DataDirectoryFailure } from "../../domain/state/Errors.ts"
+import type { DataDirectoryFailure } from "../../domain/storage/Errors.ts"
 import { databaseCacheName } from "../../services/storage/DataDirectory.ts"
 import * as Attempt from "./Attempt.ts"
 import * as OwnerOnly from "./OwnerOnly.ts"

@@ -2,16 +2,16 @@
  * Creates the file `NODE-KEY` of a restored cluster's first member (SPEC §16).
  *
  * If the cluster seals node keys, the private key never reaches the disk in plaintext.
- * Proof: `test/layers/operations/SnapshotRestore.test.ts`.
+ * Proof: `test/layers/node/restore/SnapshotRestore.test.ts`.
  */
 import { join } from "node:path"
 import * as Effect from "effect/Effect"
 import type { KekMismatch, KekUnavailable } from "../../domain/encryption/Errors.ts"
 import type { WrappedKey } from "../../domain/encryption/SidecarState.ts"
 import type { Pin } from "../../domain/Ids.ts"
-import * as NodeKey from "../../domain/peer/NodeKey.ts"
-import * as SealedNodeKey from "../../domain/peer/SealedNodeKey.ts"
-import type { DataDirectoryFailure } from "../../domain/state/Errors.ts"
+import * as NodeKey from "../../domain/replication/peer/NodeKey.ts"
+import * as SealedNodeKey from "../../domain/replication/peer/SealedNodeKey.ts"
+import type { DataDirectoryFailure } from "../../domain/storage/Errors.ts"
 import { Keystore } from "../../services/encryption/Keystore.ts"
 import { Csprng } from "../../services/node/Csprng.ts"
 import { NodeIdentity } from "../../services/storage/NodeIdentity.ts"

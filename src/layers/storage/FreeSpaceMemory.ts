@@ -4,7 +4,7 @@
  * Proof: `test/layers/storage/FreeSpace.test.ts`.
  */
 import * as Layer from "effect/Layer"
-import type { DiskFullFailure } from "../../domain/state/Errors.ts"
+import type { DiskFullFailure } from "../../domain/storage/Errors.ts"
 import type { NodeConfig } from "../../services/node/NodeConfig.ts"
 import { FreeSpace } from "../../services/storage/FreeSpace.ts"
 import * as FreeSpaceStatfs from "./FreeSpaceStatfs.ts"

@@ -4,11 +4,11 @@
  *
  * The file is read from front to back, not along its trees, so damage cannot lead the search astray. Some
  * keys therefore come from other tables or from older commits, which costs only a needless walk.
- * Proof: `test/layers/operations/RescueBasics.test.ts`, `test/layers/operations/Rescue.test.ts`.
+ * Proof: `test/layers/node/restore/RescueBasics.test.ts`, `test/layers/node/restore/Rescue.test.ts`.
  */
 import { createReadStream } from "node:fs"
 import * as Limits from "../../domain/Limits.ts"
-import { keyBytesMax } from "../../domain/state/StateTransaction.ts"
+import { keyBytesMax } from "../../domain/storage/StateTransaction.ts"
 
 /** The offsets in a page's header. The offsets of its nodes follow the header, and count from its end. */
 const page = { numberAt: 0, flagsAt: 18, offsetBytesAt: 20, headerBytes: 24, branchFlag: 1 }

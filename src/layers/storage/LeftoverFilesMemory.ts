@@ -6,7 +6,7 @@
  */
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
-import type { Remain } from "../../domain/audit/MemberAudit.ts"
+import type { Remain } from "../../domain/encryption/audit/MemberAudit.ts"
 import { LeftoverFiles } from "../../services/storage/LeftoverFiles.ts"
 import type { VolatileDisk } from "./VolatileDisk.ts"
 

@@ -19,8 +19,8 @@ import {
   writeFileSync
 } from "node:fs"
 import { dirname, join } from "node:path"
-import { damageAdvice } from "../../domain/bytes/Errors.ts"
-import { FileDamaged } from "../../domain/integrity/StateDamage.ts"
+import { damageAdvice } from "../../domain/base/bytes/Errors.ts"
+import { FileDamaged } from "../../domain/replication/integrity/StateDamage.ts"
 import * as DataDisks from "./DataDisks.ts"
 import * as OwnerOnly from "./OwnerOnly.ts"
 import * as OwnFiles from "./OwnFiles.ts"

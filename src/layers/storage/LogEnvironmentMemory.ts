@@ -11,7 +11,7 @@
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import type { GroupId, LogIndex } from "../../domain/Ids.ts"
-import { DataDirectoryLocked } from "../../domain/state/Errors.ts"
+import { DataDirectoryLocked } from "../../domain/storage/Errors.ts"
 import type { LocalStore } from "../../services/storage/LocalStore.ts"
 import type { RaftLogStore } from "../../services/storage/RaftLogStore.ts"
 import * as LogEnvironment from "./LogEnvironment.ts"

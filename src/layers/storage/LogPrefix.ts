@@ -5,7 +5,7 @@
  * whether or not they have been removed yet. The pointer never moves back. When a snapshot is installed, the
  * entries after its index are kept only if the entry at that index has the snapshot's term. Entries are
  * removed in commits of limited size, however long the log is.
- * Proof: `test/contracts/LogInstallation.ts`, `test/layers/engine/SnapshotCrash.test.ts`.
+ * Proof: `test/contracts/LogInstallation.ts`, `test/layers/replication/engine/SnapshotCrash.test.ts`.
  */
 
 import * as Effect from "effect/Effect"
@@ -13,14 +13,14 @@ import * as Semaphore from "effect/Semaphore"
 import type { GroupId, LogIndex, StateGeneration, Term } from "../../domain/Ids.ts"
 import { invariant } from "../../domain/Invariant.ts"
 import * as Limits from "../../domain/Limits.ts"
-import type { LogWriteFailure } from "../../domain/log/Errors.ts"
-import * as HardStateRecord from "../../domain/log/HardStateRecord.ts"
-import * as Note from "../../domain/log/Note.ts"
-import type { SnapshotPointer } from "../../domain/log/SnapshotPointer.ts"
-import * as SnapshotPointerRecord from "../../domain/log/SnapshotPointerRecord.ts"
-import type { HardState } from "../../domain/raft/HardState.ts"
-import * as Position from "../../domain/raft/Position.ts"
-import * as FileCreationRecord from "../../domain/state/FileCreationRecord.ts"
+import type { LogWriteFailure } from "../../domain/replication/log/Errors.ts"
+import * as HardStateRecord from "../../domain/replication/log/HardStateRecord.ts"
+import * as Note from "../../domain/replication/log/Note.ts"
+import type { SnapshotPointer } from "../../domain/replication/log/SnapshotPointer.ts"
+import * as SnapshotPointerRecord from "../../domain/replication/log/SnapshotPointerRecord.ts"
+import type { HardState } from "../../domain/replication/raft/HardState.ts"
+import * as Position from "../../domain/replication/raft/Position.ts"
+import * as FileCreationRecord from "../../domain/storage/FileCreationRecord.ts"
 import type { Compaction, Installation } from "../../services/storage/RaftLogStore.ts"
 import type { LogChanges, LogTables } from "./LogTables.ts"
 

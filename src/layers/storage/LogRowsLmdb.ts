@@ -11,7 +11,7 @@
  * Proof: `test/layers/storage/LogRowsLmdb.test.ts`, `test/contracts/RaftLogStore.ts`.
  */
 import type { LogIndex } from "../../domain/Ids.ts"
-import { FileDamaged } from "../../domain/integrity/StateDamage.ts"
+import { FileDamaged } from "../../domain/replication/integrity/StateDamage.ts"
 import * as LmdbEnvironment from "./LmdbEnvironment.ts"
 import type { LogChanges } from "./LogTables.ts"
 

@@ -6,8 +6,8 @@
 
 import type * as Effect from "effect/Effect"
 import type { LogIndex, Term } from "../../domain/Ids.ts"
-import type * as Note from "../../domain/log/Note.ts"
-import type { Position } from "../../domain/raft/Position.ts"
+import type * as Note from "../../domain/replication/log/Note.ts"
+import type { Position } from "../../domain/replication/raft/Position.ts"
 
 /**
  * The names of the records that the log stores besides its entries. The record `local` has its own table, and

@@ -5,9 +5,13 @@
  */
 
 import { map } from "effect/Record"
-import { type StoredChange, type StoredTable, storedTables } from "../../domain/names/StoredRows.ts"
-import { type Changes, keyText, textSpanOf } from "../../domain/state/Changes.ts"
-import { SortedMap, type TextSpan } from "../../domain/state/SortedMap.ts"
+import {
+  type StoredChange,
+  type StoredTable,
+  storedTables
+} from "../../domain/encryption/names/StoredRows.ts"
+import { type Changes, keyText, textSpanOf } from "../../domain/storage/Changes.ts"
+import { SortedMap, type TextSpan } from "../../domain/storage/SortedMap.ts"
 import {
   behind,
   isEmptyRange,
@@ -16,7 +20,7 @@ import {
   type Table,
   tables,
   taken
-} from "../../domain/state/StateTransaction.ts"
+} from "../../domain/storage/StateTransaction.ts"
 
 /** One table in key order. A copy takes constant time, because a scan opens a new view for each slice. */
 export class SortedTable {

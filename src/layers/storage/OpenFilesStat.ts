@@ -3,7 +3,8 @@
  *
  * LMDB hides its descriptors, so this module keeps one of its own for each `data.mdb`. It never opens `LOCK`
  * or `lock.mdb`, because closing such a descriptor would drop the process's locks.
- * Proof: `test/layers/storage/OpenFilesStat.test.ts`, `test/layers/integrity/RestartCheck.test.ts`.
+ * Proof: `test/layers/storage/OpenFilesStat.test.ts`,
+ * `test/layers/replication/integrity/RestartCheck.test.ts`.
  */
 import { type BigIntStats, closeSync, fstat, fstatSync, openSync } from "node:fs"
 import { stat } from "node:fs/promises"

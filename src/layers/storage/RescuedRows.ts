@@ -5,18 +5,22 @@
  * A table is walked from both ends, and then from the borders of the leaves inside each remaining gap. In a
  * table of names, an empty row stands for each gap. That row fails its checksum, so a key in the gap does not
  * look absent.
- * Proof: `test/layers/operations/RescueBasics.test.ts`, `test/layers/operations/Rescue.test.ts`.
+ * Proof: `test/layers/node/restore/RescueBasics.test.ts`, `test/layers/node/restore/Rescue.test.ts`.
  */
 import { statSync, truncateSync } from "node:fs"
 import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"
 import type * as Scope from "effect/Scope"
+import * as RowChecksum from "../../domain/encryption/names/RowChecksum.ts"
+import {
+  prefixOf,
+  type StoredTable,
+  storedTables
+} from "../../domain/encryption/names/StoredRows.ts"
 import type { GroupId } from "../../domain/Ids.ts"
 import * as Limits from "../../domain/Limits.ts"
-import * as RowChecksum from "../../domain/names/RowChecksum.ts"
-import { prefixOf, type StoredTable, storedTables } from "../../domain/names/StoredRows.ts"
-import { DataDirectoryFailure } from "../../domain/state/Errors.ts"
-import * as FormatVersion from "../../domain/state/FormatVersion.ts"
+import { DataDirectoryFailure } from "../../domain/storage/Errors.ts"
+import * as FormatVersion from "../../domain/storage/FormatVersion.ts"
 import { ChildWalker, type Walk, type WalkedRow } from "./ChildWalker.ts"
 import * as LeafBorders from "./LeafBorders.ts"
 import * as LmdbEnvironment from "./LmdbEnvironment.ts"

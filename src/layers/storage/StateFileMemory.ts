@@ -7,12 +7,16 @@
 
 import { createHash } from "node:crypto"
 import type { KeyLookup } from "../../domain/encryption/Envelope.ts"
+import { lockedReader, StateFile } from "../../domain/encryption/names/StateFile.ts"
+import {
+  prefixOf,
+  type StoredChange,
+  type StoredReader
+} from "../../domain/encryption/names/StoredRows.ts"
 import type { GroupId } from "../../domain/Ids.ts"
-import { lockedReader, StateFile } from "../../domain/names/StateFile.ts"
-import { prefixOf, type StoredChange, type StoredReader } from "../../domain/names/StoredRows.ts"
-import { type Changes, keyText } from "../../domain/state/Changes.ts"
-import * as FormatVersion from "../../domain/state/FormatVersion.ts"
-import { assertKey, type StateReader, tables } from "../../domain/state/StateTransaction.ts"
+import { type Changes, keyText } from "../../domain/storage/Changes.ts"
+import * as FormatVersion from "../../domain/storage/FormatVersion.ts"
+import { assertKey, type StateReader, tables } from "../../domain/storage/StateTransaction.ts"
 import type { SealedTables, Tables } from "./MemoryTables.ts"
 import type { VolatileState } from "./VolatileDisk.ts"
 

@@ -7,11 +7,11 @@
  */
 import type { EventEmitter } from "node:events"
 import type { GetOptions, Transaction } from "lmdb"
-import { singleton } from "../../domain/apply/ReplicatedState.ts"
-import { RecordCorrupted } from "../../domain/bytes/Errors.ts"
+import { RecordCorrupted } from "../../domain/base/bytes/Errors.ts"
+import type { StoredTable } from "../../domain/encryption/names/StoredRows.ts"
 import type { GroupId } from "../../domain/Ids.ts"
-import { hasCorruptionCode } from "../../domain/integrity/StateDamage.ts"
-import type { StoredTable } from "../../domain/names/StoredRows.ts"
+import { singleton } from "../../domain/replication/apply/ReplicatedState.ts"
+import { hasCorruptionCode } from "../../domain/replication/integrity/StateDamage.ts"
 import type { LmdbEnvironment, TableDatabase } from "./LmdbEnvironment.ts"
 
 type Environment = LmdbEnvironment<StoredTable>

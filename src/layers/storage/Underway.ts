@@ -4,7 +4,7 @@
  * The work `node` is a running node. Its file is named after the node's process (`DataDirectoryLock`).
  *
  * Proof: `test/layers/storage/Underway.test.ts`, `test/e2e/LastCopy.test.ts`,
- * `test/layers/operations/Rescue.test.ts`.
+ * `test/layers/node/restore/Rescue.test.ts`.
  */
 import { existsSync, rmSync } from "node:fs"
 import { join } from "node:path"

@@ -6,11 +6,11 @@
  * durable at once. The tests' `MemoryDisk` extends this disk.
  * Proof: `test/layers/storage/VolatileDisk.test.ts`, `test/layers/node/SharedMemory.test.ts`.
  */
-import * as UnpooledBytes from "../../domain/bytes/UnpooledBytes.ts"
+import * as UnpooledBytes from "../../domain/base/bytes/UnpooledBytes.ts"
+import type { StoredChange } from "../../domain/encryption/names/StoredRows.ts"
 import type { LogIndex, StateGeneration } from "../../domain/Ids.ts"
-import type { StoredChange } from "../../domain/names/StoredRows.ts"
-import type { Changes } from "../../domain/state/Changes.ts"
-import { type StateReader, type Table, tables } from "../../domain/state/StateTransaction.ts"
+import type { Changes } from "../../domain/storage/Changes.ts"
+import { type StateReader, type Table, tables } from "../../domain/storage/StateTransaction.ts"
 import type { StateSize } from "../../services/storage/StateStore.ts"
 import type { LogChanges } from "./LogTables.ts"
 import {

@@ -1,7 +1,7 @@
 /**
  * Rotates the data keys that have reached their limit of age or seals (SPEC §18).
  *
- * Proof: `test/layers/encryption/ShortOpenings.test.ts`.
+ * Proof: `test/layers/encryption/keys/ShortOpenings.test.ts`.
  */
 import * as Context from "effect/Context"
 import type * as Effect from "effect/Effect"

@@ -3,8 +3,8 @@
  */
 import * as Context from "effect/Context"
 import type * as Effect from "effect/Effect"
-import type { CapabilityAnswer } from "../../domain/capability/CapabilityAnswer.ts"
-import type { Challenge } from "../../domain/capability/Challenge.ts"
+import type { CapabilityAnswer } from "../../domain/encryption/capability/CapabilityAnswer.ts"
+import type { Challenge } from "../../domain/encryption/capability/Challenge.ts"
 
 export class Capability extends Context.Service<
   Capability,

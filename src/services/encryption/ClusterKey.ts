@@ -5,7 +5,7 @@
  */
 import * as Context from "effect/Context"
 import type { KeyId } from "../../domain/Ids.ts"
-import type { PrivateKey } from "../../domain/peer/NodeKey.ts"
+import type { PrivateKey } from "../../domain/replication/peer/NodeKey.ts"
 
 export class ClusterKey extends Context.Service<
   ClusterKey,

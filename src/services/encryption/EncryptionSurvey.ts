@@ -2,11 +2,11 @@
  * Collects the node status and the encryption status of every member. It works on any node (SPEC §12).
  *
  * A member that does not answer is still listed, and does not delay the answers of the others.
- * Proof: `test/layers/front/EncryptionSurvey.test.ts`.
+ * Proof: `test/layers/server/forwarding/EncryptionSurvey.test.ts`.
  */
 import * as Context from "effect/Context"
 import type * as Effect from "effect/Effect"
-import type { NodeStatus, SurveyedNode } from "../../domain/api/AdminApi.ts"
+import type { NodeStatus, SurveyedNode } from "../../domain/server/api/AdminApi.ts"
 
 export class EncryptionSurvey extends Context.Service<
   EncryptionSurvey,

@@ -4,13 +4,16 @@
  * Keys are looked up synchronously for each entry and each value. The keystore is filled at start-up and
  * whenever a log entry adds a data key. The unwrapped keys are never persisted or printed.
  *
- * Proof: `test/layers/encryption/Keystore.test.ts`, `test/examples/OwnParts.test.ts`.
+ * Proof: `test/layers/encryption/keys/Keystore.test.ts`, `test/examples/OwnParts.test.ts`.
  */
 import * as Context from "effect/Context"
 import type * as Effect from "effect/Effect"
-import type { CapabilityAnswer, KeyProof } from "../../domain/capability/CapabilityAnswer.ts"
-import type { AskedKey } from "../../domain/capability/Challenge.ts"
-import type { Subject } from "../../domain/capability/Proof.ts"
+import type {
+  CapabilityAnswer,
+  KeyProof
+} from "../../domain/encryption/capability/CapabilityAnswer.ts"
+import type { AskedKey } from "../../domain/encryption/capability/Challenge.ts"
+import type { Subject } from "../../domain/encryption/capability/Proof.ts"
 import type { DataKey, KeyPurpose } from "../../domain/encryption/DataKey.ts"
 import type { KekMismatch, KekUnavailable } from "../../domain/encryption/Errors.ts"
 import type { KeySlot } from "../../domain/encryption/KeySlot.ts"

@@ -5,7 +5,7 @@
  * The service is optional, and the certificate may change while the node runs.
  */
 import * as Context from "effect/Context"
-import type { PrivateKey } from "../../domain/peer/NodeKey.ts"
+import type { PrivateKey } from "../../domain/replication/peer/NodeKey.ts"
 
 export interface Certificate {
   readonly key: PrivateKey

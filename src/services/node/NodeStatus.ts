@@ -1,12 +1,12 @@
 /**
  * The identity, role and progress of this node, as `sealog status` shows them.
  *
- * Proof: `test/layers/program/Kv.test.ts`, `test/layers/front/Forwarding.test.ts`.
+ * Proof: `test/layers/library/values/Kv.test.ts`, `test/layers/server/forwarding/Forwarding.test.ts`.
  */
 import * as Context from "effect/Context"
 import type * as Effect from "effect/Effect"
-import type { NodeStatus as Shape } from "../../domain/api/AdminApi.ts"
-import { textOf } from "../../domain/engine/Readiness.ts"
+import { textOf } from "../../domain/replication/engine/Readiness.ts"
+import type { NodeStatus as Shape } from "../../domain/server/api/AdminApi.ts"
 
 /** The fields of the status that a node keeps in memory, and that a request may need. */
 type Brief = Pick<Shape, "appliedIndex" | "leader" | "level" | "memberId">

@@ -9,8 +9,8 @@
  * Proof: `test/layers/storage/FreeSpace.test.ts`, `test/e2e/FullDisk.test.ts`.
  */
 import * as Context from "effect/Context"
-import type { SpaceLow } from "../../domain/engine/Errors.ts"
-import type { DiskFullFailure } from "../../domain/state/Errors.ts"
+import type { SpaceLow } from "../../domain/replication/engine/Errors.ts"
+import type { DiskFullFailure } from "../../domain/storage/Errors.ts"
 
 export class FreeSpace extends Context.Service<
   FreeSpace,

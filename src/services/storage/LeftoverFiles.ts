@@ -6,7 +6,7 @@
  */
 import * as Context from "effect/Context"
 import type * as Effect from "effect/Effect"
-import type { Remain } from "../../domain/audit/MemberAudit.ts"
+import type { Remain } from "../../domain/encryption/audit/MemberAudit.ts"
 
 export class LeftoverFiles extends Context.Service<
   LeftoverFiles,

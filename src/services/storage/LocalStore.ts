@@ -8,10 +8,10 @@
 
 import * as Context from "effect/Context"
 import type * as Effect from "effect/Effect"
-import type { LogWriteFailure } from "../../domain/log/Errors.ts"
-import type { LocalRecord } from "../../domain/log/LocalRecord.ts"
-import type * as Note from "../../domain/log/Note.ts"
-import type { Entry } from "../../domain/raft/Entry.ts"
+import type { LogWriteFailure } from "../../domain/replication/log/Errors.ts"
+import type { LocalRecord } from "../../domain/replication/log/LocalRecord.ts"
+import type * as Note from "../../domain/replication/log/Note.ts"
+import type { Entry } from "../../domain/replication/raft/Entry.ts"
 
 export class LocalStore extends Context.Service<
   LocalStore,

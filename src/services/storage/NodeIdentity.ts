@@ -10,8 +10,8 @@ import * as Context from "effect/Context"
 import type * as Effect from "effect/Effect"
 import type { KekMismatch, KekUnavailable } from "../../domain/encryption/Errors.ts"
 import type { ClusterId, Pin } from "../../domain/Ids.ts"
-import type { PrivateKey } from "../../domain/peer/NodeKey.ts"
-import type { DataDirectoryFailure } from "../../domain/state/Errors.ts"
+import type { PrivateKey } from "../../domain/replication/peer/NodeKey.ts"
+import type { DataDirectoryFailure } from "../../domain/storage/Errors.ts"
 
 export interface KeyPair {
   readonly privateKey: PrivateKey

@@ -2,7 +2,7 @@
  * Says whether the paths in the data directory still lead to the open log and state (SPEC §17). If they do
  * not, the open files may be the last copy, and nothing may replace or close them.
  *
- * Proof: `test/layers/integrity/RestartCheck.test.ts`.
+ * Proof: `test/layers/replication/integrity/RestartCheck.test.ts`.
  */
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"

@@ -10,9 +10,9 @@
  */
 import * as Context from "effect/Context"
 import type * as Effect from "effect/Effect"
-import type { PinTable } from "../../domain/peer/PinTable.ts"
-import type { Signature } from "../../domain/peer/Signature.ts"
-import type { DataDirectoryFailure } from "../../domain/state/Errors.ts"
+import type { PinTable } from "../../domain/replication/peer/PinTable.ts"
+import type { Signature } from "../../domain/replication/peer/Signature.ts"
+import type { DataDirectoryFailure } from "../../domain/storage/Errors.ts"
 
 export class PeerKeys extends Context.Service<
   PeerKeys,

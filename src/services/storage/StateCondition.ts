@@ -1,13 +1,13 @@
 /**
  * The part of the state store that only a rebuild and a scan use (SPEC §26).
  *
- * Proof: `test/layers/integrity/DamagedReplay.test.ts`.
+ * Proof: `test/layers/replication/integrity/DamagedReplay.test.ts`.
  */
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
-import type { RecordCorrupted } from "../../domain/bytes/Errors.ts"
-import type { DataDirectoryFailure } from "../../domain/state/Errors.ts"
+import type { RecordCorrupted } from "../../domain/base/bytes/Errors.ts"
+import type { DataDirectoryFailure } from "../../domain/storage/Errors.ts"
 
 export class StateCondition extends Context.Service<
   StateCondition,

@@ -3,7 +3,7 @@ import * as Result from "effect/Result"
 import * as Schema from "effect/Schema"
 import * as Command from "../../../src/domain/encryption/Command.ts"
 import { Incarnation, NodeName } from "../../../src/domain/Ids.ts"
-import { bytesOf, describeTotalDecoder, failureOf, hex, int } from "../bytes/Decoding.ts"
+import { bytesOf, describeTotalDecoder, failureOf, hex, int } from "../base/bytes/Decoding.ts"
 import * as Samples from "./Samples.ts"
 
 const storage = { keyId: Samples.key(1), wrapped: hex("aabb") }

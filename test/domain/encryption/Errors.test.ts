@@ -5,12 +5,12 @@ import {
   RecordCorrupted,
   TextUnreadable,
   UnknownOpcode
-} from "../../../src/domain/bytes/Errors.ts"
-import { CapabilityCheckFailed } from "../../../src/domain/capability/Errors.ts"
+} from "../../../src/domain/base/bytes/Errors.ts"
+import { CapabilityCheckFailed } from "../../../src/domain/encryption/capability/Errors.ts"
 import * as Encryption from "../../../src/domain/encryption/Errors.ts"
-import * as Kv from "../../../src/domain/kv/Errors.ts"
-import * as Session from "../../../src/domain/session/Errors.ts"
-import * as Snapshot from "../../../src/domain/snapshot/Errors.ts"
+import * as Snapshot from "../../../src/domain/replication/snapshot/Errors.ts"
+import * as Kv from "../../../src/domain/store/kv/Errors.ts"
+import * as Session from "../../../src/domain/store/session/Errors.ts"
 
 const classes = Object.values({
   ...Encryption,

@@ -3,7 +3,7 @@ import * as Result from "effect/Result"
 import { expect, it } from "vitest"
 import * as FullRotation from "../../../src/domain/encryption/FullRotation.ts"
 import type { GroupId, LogIndex } from "../../../src/domain/Ids.ts"
-import * as Payload from "../../../src/domain/log/Payload.ts"
+import * as Payload from "../../../src/domain/replication/log/Payload.ts"
 
 const at = (index: number) => index as LogIndex
 const record = (begun: number, finished: number) => ({

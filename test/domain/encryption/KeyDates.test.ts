@@ -2,7 +2,7 @@
 import { expect, it } from "vitest"
 import * as KeyDates from "../../../src/domain/encryption/KeyDates.ts"
 import type { KeyId } from "../../../src/domain/Ids.ts"
-import { groupId } from "../apply/Replica.ts"
+import { groupId } from "../replication/apply/Replica.ts"
 
 const keys = (...ids: ReadonlyArray<number>) => ids.map((id) => ({ id: id as KeyId }))
 const command = (createdMillis: number, ...ids: ReadonlyArray<number>) => ({

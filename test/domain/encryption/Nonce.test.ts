@@ -3,7 +3,7 @@ import { inspect } from "node:util"
 import { describe, expect, it } from "@effect/vitest"
 import * as Schema from "effect/Schema"
 import * as Nonce from "../../../src/domain/encryption/Nonce.ts"
-import { hex } from "../bytes/Decoding.ts"
+import { hex } from "../base/bytes/Decoding.ts"
 import * as Samples from "./Samples.ts"
 
 const { kek, raftKey, storageKey } = Samples

@@ -6,9 +6,9 @@ import * as Schema from "effect/Schema"
 import { DataKey } from "../../../src/domain/encryption/DataKey.ts"
 import * as RaftEnvelope from "../../../src/domain/encryption/RaftEnvelope.ts"
 import { GroupId, LogIndex, Term } from "../../../src/domain/Ids.ts"
-import * as ProposalEnvelope from "../../../src/domain/log/ProposalEnvelope.ts"
+import * as ProposalEnvelope from "../../../src/domain/replication/log/ProposalEnvelope.ts"
 import * as Encoders from "../../support/Encoders.ts"
-import { bytesOf, failureOf, flippedBits, hex } from "../bytes/Decoding.ts"
+import { bytesOf, failureOf, flippedBits, hex } from "../base/bytes/Decoding.ts"
 import * as Samples from "./Samples.ts"
 
 const { clusterId, groupId, keyId, raftKey, raftKeyBytes } = Samples

@@ -2,7 +2,7 @@ import { describe, expect, it } from "@effect/vitest"
 import * as Result from "effect/Result"
 import * as Registration from "../../../src/domain/encryption/Registration.ts"
 import { Incarnation, type LocalEpoch, NodeName, OpeningId } from "../../../src/domain/Ids.ts"
-import { describeTotalDecoder, failureOf, hex, int } from "../bytes/Decoding.ts"
+import { describeTotalDecoder, failureOf, hex, int } from "../base/bytes/Decoding.ts"
 import * as Samples from "./Samples.ts"
 
 const registration: Registration.Registration = {

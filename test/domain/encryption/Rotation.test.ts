@@ -3,7 +3,7 @@ import { describe, expect, it } from "@effect/vitest"
 import * as Rotation from "../../../src/domain/encryption/Rotation.ts"
 import * as SidecarState from "../../../src/domain/encryption/SidecarState.ts"
 import * as Limits from "../../../src/domain/Limits.ts"
-import { hex } from "../bytes/Decoding.ts"
+import { hex } from "../base/bytes/Decoding.ts"
 import * as Samples from "./Samples.ts"
 
 const { index, key } = Samples

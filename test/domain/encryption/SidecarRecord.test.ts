@@ -3,7 +3,7 @@ import * as Result from "effect/Result"
 import * as SidecarRecord from "../../../src/domain/encryption/SidecarRecord.ts"
 import type * as SidecarState from "../../../src/domain/encryption/SidecarState.ts"
 import { ClusterId, GroupId } from "../../../src/domain/Ids.ts"
-import { describeTotalDecoder, failureOf, flippedBits, hex } from "../bytes/Decoding.ts"
+import { describeTotalDecoder, failureOf, flippedBits, hex } from "../base/bytes/Decoding.ts"
 import * as Samples from "./Samples.ts"
 
 const { index, key, revision } = Samples

@@ -5,7 +5,7 @@ import type * as Command from "../../../src/domain/encryption/Command.ts"
 import * as SidecarRecord from "../../../src/domain/encryption/SidecarRecord.ts"
 import * as SidecarState from "../../../src/domain/encryption/SidecarState.ts"
 import * as Limits from "../../../src/domain/Limits.ts"
-import { hex, int } from "../bytes/Decoding.ts"
+import { hex, int } from "../base/bytes/Decoding.ts"
 import * as Samples from "./Samples.ts"
 
 const { index, key, revision } = Samples

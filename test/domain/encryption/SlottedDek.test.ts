@@ -5,7 +5,7 @@ import * as KeySlot from "../../../src/domain/encryption/KeySlot.ts"
 import * as SlottedDek from "../../../src/domain/encryption/SlottedDek.ts"
 import * as WrappedDek from "../../../src/domain/encryption/WrappedDek.ts"
 import * as Limits from "../../../src/domain/Limits.ts"
-import { describeTotalDecoder, failureOf, flippedBits, hex } from "../bytes/Decoding.ts"
+import { describeTotalDecoder, failureOf, flippedBits, hex } from "../base/bytes/Decoding.ts"
 import * as Samples from "./Samples.ts"
 
 const { kek, raftIdentity: identity, raftKey } = Samples

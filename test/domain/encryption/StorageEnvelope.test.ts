@@ -7,7 +7,7 @@ import { DataKey } from "../../../src/domain/encryption/DataKey.ts"
 import * as StorageEnvelope from "../../../src/domain/encryption/StorageEnvelope.ts"
 import { GroupId, Revision } from "../../../src/domain/Ids.ts"
 import * as Encoders from "../../support/Encoders.ts"
-import { bytesOf, failureOf, flippedBits, hex } from "../bytes/Decoding.ts"
+import { bytesOf, failureOf, flippedBits, hex } from "../base/bytes/Decoding.ts"
 import * as Samples from "./Samples.ts"
 
 const { clusterId, groupId, keyId, storageKey, storageKeyBytes } = Samples

@@ -9,6 +9,7 @@ import {
   KeyEncryptionKey,
   type KeyPurpose
 } from "../../../src/domain/encryption/DataKey.ts"
+import * as NameKeys from "../../../src/domain/encryption/names/NameKeys.ts"
 import * as WrappedDek from "../../../src/domain/encryption/WrappedDek.ts"
 import type {
   ClusterId,
@@ -18,13 +19,12 @@ import type {
   Revision,
   Term
 } from "../../../src/domain/Ids.ts"
-import type { SessionId } from "../../../src/domain/log/Request.ts"
-import * as NameKeys from "../../../src/domain/names/NameKeys.ts"
-import * as NodeKey from "../../../src/domain/peer/NodeKey.ts"
-import * as SealedNodeKey from "../../../src/domain/peer/SealedNodeKey.ts"
-import * as ResultEnvelope from "../../../src/domain/session/ResultEnvelope.ts"
-import { SnapshotFileWriter } from "../../../src/domain/snapshot/SnapshotFile.ts"
-import * as SnapshotProof from "../../../src/domain/snapshot/SnapshotProof.ts"
+import type { SessionId } from "../../../src/domain/replication/log/Request.ts"
+import * as NodeKey from "../../../src/domain/replication/peer/NodeKey.ts"
+import * as SealedNodeKey from "../../../src/domain/replication/peer/SealedNodeKey.ts"
+import { SnapshotFileWriter } from "../../../src/domain/replication/snapshot/SnapshotFile.ts"
+import * as SnapshotProof from "../../../src/domain/replication/snapshot/SnapshotProof.ts"
+import * as ResultEnvelope from "../../../src/domain/store/session/ResultEnvelope.ts"
 import * as Encoders from "../../support/Encoders.ts"
 import * as Manual from "../../support/Manual.ts"
 

@@ -8,7 +8,7 @@ import {
   KeyEncryptionKey
 } from "../../../src/domain/encryption/DataKey.ts"
 import * as WrappedDek from "../../../src/domain/encryption/WrappedDek.ts"
-import { failureOf, flippedBits, hex } from "../bytes/Decoding.ts"
+import { failureOf, flippedBits, hex } from "../base/bytes/Decoding.ts"
 import * as Samples from "./Samples.ts"
 
 const { clusterId, kek, keyId, raftIdentity, raftKey } = Samples

@@ -3,7 +3,7 @@ import * as Result from "effect/Result"
 import * as WriterRecord from "../../../src/domain/encryption/WriterRecord.ts"
 import * as WriterRegistry from "../../../src/domain/encryption/WriterRegistry.ts"
 import { GroupId, type LocalEpoch, NodeName, WriterId } from "../../../src/domain/Ids.ts"
-import { describeTotalDecoder, failureOf, flippedBits, hex } from "../bytes/Decoding.ts"
+import { describeTotalDecoder, failureOf, flippedBits, hex } from "../base/bytes/Decoding.ts"
 import * as Samples from "./Samples.ts"
 
 const groupId = GroupId.make(1)

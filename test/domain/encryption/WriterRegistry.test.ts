@@ -4,7 +4,7 @@ import type { Registration } from "../../../src/domain/encryption/Registration.t
 import * as WriterRegistry from "../../../src/domain/encryption/WriterRegistry.ts"
 import { NodeName, OpeningId, WriterId } from "../../../src/domain/Ids.ts"
 import * as Limits from "../../../src/domain/Limits.ts"
-import { int } from "../bytes/Decoding.ts"
+import { int } from "../base/bytes/Decoding.ts"
 import * as Samples from "./Samples.ts"
 
 const { epoch, key } = Samples

@@ -1,7 +1,7 @@
 /** The challenge that asks a node about its keys, and the node's answer (SPEC §14). */
-import * as CapabilityAnswer from "../../../src/domain/capability/CapabilityAnswer.ts"
-import * as Challenge from "../../../src/domain/capability/Challenge.ts"
-import * as Formats from "../../../src/domain/capability/Formats.ts"
+import * as CapabilityAnswer from "../../../src/domain/encryption/capability/CapabilityAnswer.ts"
+import * as Challenge from "../../../src/domain/encryption/capability/Challenge.ts"
+import * as Formats from "../../../src/domain/encryption/capability/Formats.ts"
 import type { ClusterId, KeyId, MemberId, OpeningId } from "../../../src/domain/Ids.ts"
 import type { Decoder } from "../Decoder.ts"
 import { codec } from "./Codec.ts"
@@ -36,7 +36,7 @@ const answer: CapabilityAnswer.CapabilityAnswer = {
 export const decoders: ReadonlyArray<Decoder> = [
   codec({
     name: "capability-challenge",
-    modules: ["domain/capability/Challenge.ts"],
+    modules: ["domain/encryption/capability/Challenge.ts"],
     seeds: [challenge, { ...challenge, keys: [] }].map(Challenge.encode),
     refusals: ["Malformed"],
     decode: Challenge.decode,
@@ -44,7 +44,7 @@ export const decoders: ReadonlyArray<Decoder> = [
   }),
   codec({
     name: "capability-answer",
-    modules: ["domain/capability/CapabilityAnswer.ts"],
+    modules: ["domain/encryption/capability/CapabilityAnswer.ts"],
     seeds: [
       answer,
       { ...answer, member: undefined, encryption: "off" as const, epochTakenBy: undefined },

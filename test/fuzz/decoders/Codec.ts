@@ -1,6 +1,6 @@
 /** Adapts a typical domain codec to the fuzzer: a `decode` that returns a `Result`, and an `encode`. */
 import * as Result from "effect/Result"
-import * as Record from "../../../src/domain/bytes/Record.ts"
+import * as Record from "../../../src/domain/base/bytes/Record.ts"
 import type { GroupId } from "../../../src/domain/Ids.ts"
 import { type Decoder, refused } from "../Decoder.ts"
 

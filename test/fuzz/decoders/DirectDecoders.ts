@@ -1,10 +1,11 @@
 /** The messages of the direct path, and the stream in which they share a connection with RPC (SPEC §9). */
-import * as DirectMessage from "../../../src/domain/api/DirectMessage.ts"
-import { FrameCollector } from "../../../src/domain/api/FrameCollector.ts"
-import { NotLeader } from "../../../src/domain/engine/Errors.ts"
+
 import type { Revision } from "../../../src/domain/Ids.ts"
-import * as Command from "../../../src/domain/kv/Command.ts"
-import * as Span from "../../../src/domain/kv/Span.ts"
+import { NotLeader } from "../../../src/domain/replication/engine/Errors.ts"
+import * as DirectMessage from "../../../src/domain/server/api/DirectMessage.ts"
+import { FrameCollector } from "../../../src/domain/server/api/FrameCollector.ts"
+import * as Command from "../../../src/domain/store/kv/Command.ts"
+import * as Span from "../../../src/domain/store/kv/Span.ts"
 import { type Decoder, piecesOf } from "../Decoder.ts"
 import { codec } from "./Codec.ts"
 
@@ -55,9 +56,9 @@ export const decoders: ReadonlyArray<Decoder> = [
   codec({
     name: "direct-message",
     modules: [
-      "domain/api/DirectMessage.ts",
-      "domain/api/RangeFrame.ts",
-      "domain/bytes/PieceReader.ts"
+      "domain/server/api/DirectMessage.ts",
+      "domain/server/api/RangeFrame.ts",
+      "domain/base/bytes/PieceReader.ts"
     ],
     seeds: encoded.map((bytes) => new DirectMessage.Splitter().split(bytes)[0]!.bytes),
     refusals: ["Malformed"],
@@ -66,7 +67,7 @@ export const decoders: ReadonlyArray<Decoder> = [
   }),
   {
     name: "direct-stream",
-    modules: ["domain/api/DirectMessage.ts"],
+    modules: ["domain/server/api/DirectMessage.ts"],
     seeds: [Buffer.concat(encoded.flatMap((bytes) => [bytes, Buffer.of(2, 0x21, 0)]))],
     extremes: () => [Buffer.alloc(20_000), Buffer.alloc(20_000, 0x80)],
     refusals: [],

@@ -6,12 +6,12 @@ import { crc32 } from "node:zlib"
 import * as Result from "effect/Result"
 import * as KekContent from "../../../src/domain/encryption/KekContent.ts"
 import type { LogIndex, Term } from "../../../src/domain/Ids.ts"
-import * as SnapshotHeader from "../../../src/domain/snapshot/SnapshotHeader.ts"
+import * as SnapshotHeader from "../../../src/domain/replication/snapshot/SnapshotHeader.ts"
 import {
   SnapshotDecoder,
   SnapshotEncoder,
   type TableRow
-} from "../../../src/domain/snapshot/SnapshotStream.ts"
+} from "../../../src/domain/replication/snapshot/SnapshotStream.ts"
 import * as LmdbHeader from "../../../src/layers/storage/LmdbHeader.ts"
 import { type Decoder, piecesOf, refused, type Verdict } from "../Decoder.ts"
 import { codec } from "./Codec.ts"
@@ -22,7 +22,7 @@ const header = (cutover: number) => ({ ceiling: 9 as LogIndex, cutover: cutover 
 /** Has no `encode`: the decoder ignores the bytes after the header, and fields from later releases. */
 const headerDecoder: Decoder = codec({
   name: "snapshot-header",
-  modules: ["domain/snapshot/SnapshotHeader.ts"],
+  modules: ["domain/replication/snapshot/SnapshotHeader.ts"],
   seeds: [0, 4].map((cutover) => SnapshotHeader.encode(header(cutover))),
   refusals: ["SnapshotCorrupted", "SnapshotVersionUnknown"],
   decode: SnapshotHeader.decode
@@ -123,7 +123,7 @@ function readStream(pieces: ReadonlyArray<Uint8Array>): Verdict {
 
 const streamDecoder: Decoder = {
   name: "snapshot-stream",
-  modules: ["domain/snapshot/SnapshotStream.ts"],
+  modules: ["domain/replication/snapshot/SnapshotStream.ts"],
   seeds: [0, 4].map(streamSeed),
   extremes: () => [smallestRows()],
   seal: sealedStream,

@@ -2,20 +2,20 @@
 
 import { crc32 } from "node:zlib"
 import * as Result from "effect/Result"
-import * as KvFrame from "../../../src/domain/api/KvFrame.ts"
 import * as Endpoint from "../../../src/domain/Endpoint.ts"
 import { CutoverInFlight } from "../../../src/domain/encryption/Errors.ts"
-import { NotLeader } from "../../../src/domain/engine/Errors.ts"
-import * as Expiry from "../../../src/domain/expiry/Expiry.ts"
 import type { LeaseId, Revision } from "../../../src/domain/Ids.ts"
-import * as Command from "../../../src/domain/kv/Command.ts"
-import * as ExportFormat from "../../../src/domain/kv/ExportFormat.ts"
-import * as KvResult from "../../../src/domain/kv/Result.ts"
-import * as TxnDescription from "../../../src/domain/kv/TxnDescription.ts"
-import * as Value from "../../../src/domain/kv/Value.ts"
-import type { SessionId } from "../../../src/domain/log/Request.ts"
-import * as BootstrapList from "../../../src/domain/peer/BootstrapList.ts"
-import { UpgradeUnfinished } from "../../../src/domain/watch/Errors.ts"
+import { NotLeader } from "../../../src/domain/replication/engine/Errors.ts"
+import type { SessionId } from "../../../src/domain/replication/log/Request.ts"
+import * as BootstrapList from "../../../src/domain/replication/peer/BootstrapList.ts"
+import * as KvFrame from "../../../src/domain/server/api/KvFrame.ts"
+import * as Expiry from "../../../src/domain/store/expiry/Expiry.ts"
+import * as Command from "../../../src/domain/store/kv/Command.ts"
+import * as ExportFormat from "../../../src/domain/store/kv/ExportFormat.ts"
+import * as KvResult from "../../../src/domain/store/kv/Result.ts"
+import * as TxnDescription from "../../../src/domain/store/kv/TxnDescription.ts"
+import * as Value from "../../../src/domain/store/kv/Value.ts"
+import { UpgradeUnfinished } from "../../../src/domain/store/watch/Errors.ts"
 import * as Encoders from "../../support/Encoders.ts"
 import { type Decoder, piecesOf, refused, unsaid, type Verdict } from "../Decoder.ts"
 import { codec } from "./Codec.ts"
@@ -139,7 +139,7 @@ function readExport(pieces: ReadonlyArray<Uint8Array>): Verdict {
 
 const exportDecoder: Decoder = {
   name: "export",
-  modules: ["domain/kv/ExportFormat.ts"],
+  modules: ["domain/store/kv/ExportFormat.ts"],
   seeds: [text(exportBody)],
   extremes: () => [Buffer.alloc(3 * 1024 * 1024, 0x20), text('{"a":'.repeat(200_000))],
   seal: appendEndLine,
@@ -156,7 +156,7 @@ const exportDecoder: Decoder = {
 export const decoders: ReadonlyArray<Decoder> = [
   codec({
     name: "kv-command",
-    modules: ["domain/kv/Command.ts", "domain/kv/Txn.ts", "domain/kv/Span.ts"],
+    modules: ["domain/store/kv/Command.ts", "domain/store/kv/Txn.ts", "domain/store/kv/Span.ts"],
     seeds: commands.map(Command.encode),
     refusals: malformed,
     decode: Command.decode,
@@ -164,7 +164,7 @@ export const decoders: ReadonlyArray<Decoder> = [
   }),
   codec({
     name: "kv-result",
-    modules: ["domain/kv/Result.ts"],
+    modules: ["domain/store/kv/Result.ts"],
     seeds: results.map(KvResult.encode),
     refusals: malformed,
     decode: KvResult.decode,
@@ -172,7 +172,7 @@ export const decoders: ReadonlyArray<Decoder> = [
   }),
   codec({
     name: "frame-of-writes",
-    modules: ["domain/api/KvFrame.ts"],
+    modules: ["domain/server/api/KvFrame.ts"],
     seeds: [
       writes,
       writes.slice(1),
@@ -187,7 +187,7 @@ export const decoders: ReadonlyArray<Decoder> = [
   }),
   codec({
     name: "result-of-get",
-    modules: ["domain/api/KvFrame.ts"],
+    modules: ["domain/server/api/KvFrame.ts"],
     seeds: [
       undefined,
       stored,
@@ -201,7 +201,7 @@ export const decoders: ReadonlyArray<Decoder> = [
   }),
   codec({
     name: "frame-of-keys",
-    modules: ["domain/api/KvFrame.ts"],
+    modules: ["domain/server/api/KvFrame.ts"],
     seeds: [[key, text("kv")], [key]].map(KvFrame.encodeKeys),
     refusals: malformed,
     decode: KvFrame.decodeKeys,
@@ -209,7 +209,7 @@ export const decoders: ReadonlyArray<Decoder> = [
   }),
   codec({
     name: "frame-of-answers",
-    modules: ["domain/api/KvFrame.ts"],
+    modules: ["domain/server/api/KvFrame.ts"],
     seeds: [
       KvFrame.encodeAnswers([...results.map(KvResult.encode), undefined]),
       KvFrame.encodeAnswers([new NotLeader({ leader: 2 }), new CutoverInFlight({})]),
@@ -224,7 +224,7 @@ export const decoders: ReadonlyArray<Decoder> = [
   }),
   codec({
     name: "stored-value",
-    modules: ["domain/kv/Value.ts"],
+    modules: ["domain/store/kv/Value.ts"],
     seeds: [{ isSealed: true }, { isSealed: false }, { isSealed: true, expiresAt: 2 ** 40 }].map(
       (flags) =>
         Value.encode({ ...flags, revision: revision(9), createRevision: revision(5), bytes: value })
@@ -236,7 +236,7 @@ export const decoders: ReadonlyArray<Decoder> = [
   exportDecoder,
   codec({
     name: "txn-description",
-    modules: ["domain/kv/TxnDescription.ts"],
+    modules: ["domain/store/kv/TxnDescription.ts"],
     seeds: descriptions.map(text),
     extremes: () => [
       text("[".repeat(100_000)),
@@ -266,7 +266,7 @@ export const decoders: ReadonlyArray<Decoder> = [
   },
   {
     name: "bootstrap-list",
-    modules: ["domain/peer/BootstrapList.ts"],
+    modules: ["domain/replication/peer/BootstrapList.ts"],
     seeds: ["n1=127.0.0.1:1,n2=[::1]:2", "n1=localhost:1"].map(text),
     extremes: () => [text("n=h:1,".repeat(50_000)), text(`n=${"h".repeat(200_000)}:1`)],
     refusals: ["undefined"],

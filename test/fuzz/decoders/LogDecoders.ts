@@ -2,7 +2,6 @@
 
 import { crc32 } from "node:zlib"
 import * as Result from "effect/Result"
-import * as AppliedRecord from "../../../src/domain/apply/AppliedRecord.ts"
 import * as Registration from "../../../src/domain/encryption/Registration.ts"
 import * as SlotsNote from "../../../src/domain/encryption/SlotsNote.ts"
 import type {
@@ -19,15 +18,16 @@ import type {
   StateGeneration,
   Term
 } from "../../../src/domain/Ids.ts"
-import * as EntryRecord from "../../../src/domain/log/EntryRecord.ts"
-import * as HardStateRecord from "../../../src/domain/log/HardStateRecord.ts"
-import * as LocalRecord from "../../../src/domain/log/LocalRecord.ts"
-import * as Payload from "../../../src/domain/log/Payload.ts"
-import * as ProposalEnvelope from "../../../src/domain/log/ProposalEnvelope.ts"
-import type { SessionId } from "../../../src/domain/log/Request.ts"
-import * as SnapshotPointerRecord from "../../../src/domain/log/SnapshotPointerRecord.ts"
-import * as FileCreationRecord from "../../../src/domain/state/FileCreationRecord.ts"
-import * as FormatVersion from "../../../src/domain/state/FormatVersion.ts"
+import * as AppliedRecord from "../../../src/domain/replication/apply/AppliedRecord.ts"
+import * as EntryRecord from "../../../src/domain/replication/log/EntryRecord.ts"
+import * as HardStateRecord from "../../../src/domain/replication/log/HardStateRecord.ts"
+import * as LocalRecord from "../../../src/domain/replication/log/LocalRecord.ts"
+import * as Payload from "../../../src/domain/replication/log/Payload.ts"
+import * as ProposalEnvelope from "../../../src/domain/replication/log/ProposalEnvelope.ts"
+import type { SessionId } from "../../../src/domain/replication/log/Request.ts"
+import * as SnapshotPointerRecord from "../../../src/domain/replication/log/SnapshotPointerRecord.ts"
+import * as FileCreationRecord from "../../../src/domain/storage/FileCreationRecord.ts"
+import * as FormatVersion from "../../../src/domain/storage/FormatVersion.ts"
 import type { Decoder } from "../Decoder.ts"
 import { bodyOf, codec, groupId, sealedAs } from "./Codec.ts"
 
@@ -94,7 +94,7 @@ export const decoders: ReadonlyArray<Decoder> = [
   {
     ...codec({
       name: "proposal-envelope",
-      modules: ["domain/log/ProposalEnvelope.ts"],
+      modules: ["domain/replication/log/ProposalEnvelope.ts"],
       seeds: ["", "body"].map((body) =>
         ProposalEnvelope.encode({ proposalId: 1n as ProposalId, body: Buffer.from(body) })
       ),
@@ -115,7 +115,7 @@ export const decoders: ReadonlyArray<Decoder> = [
   },
   codec({
     name: "payload",
-    modules: ["domain/log/Payload.ts", "domain/log/Request.ts"],
+    modules: ["domain/replication/log/Payload.ts", "domain/replication/log/Request.ts"],
     seeds: payloads.map(Payload.encode),
     refusals: ["Malformed", "UnknownOpcode"],
     decode: Payload.decode,
@@ -124,7 +124,7 @@ export const decoders: ReadonlyArray<Decoder> = [
   }),
   codec({
     name: "entry-record",
-    modules: ["domain/log/EntryRecord.ts"],
+    modules: ["domain/replication/log/EntryRecord.ts"],
     seeds: (["normal", "noop", "membership", "registration"] as const).map((kind) =>
       bodyOf(EntryRecord.encode(groupId, { term, index, kind, data: Buffer.from(kind) }))
     ),
@@ -135,7 +135,7 @@ export const decoders: ReadonlyArray<Decoder> = [
   }),
   codec({
     name: "hard-state-record",
-    modules: ["domain/log/HardStateRecord.ts", "domain/bytes/Record.ts"],
+    modules: ["domain/replication/log/HardStateRecord.ts", "domain/base/bytes/Record.ts"],
     seeds: [undefined, 3 as MemberId].map((vote) =>
       bodyOf(HardStateRecord.encode(groupId, { term, vote, commit: index }))
     ),
@@ -146,7 +146,7 @@ export const decoders: ReadonlyArray<Decoder> = [
   }),
   codec({
     name: "snapshot-pointer-record",
-    modules: ["domain/log/SnapshotPointerRecord.ts"],
+    modules: ["domain/replication/log/SnapshotPointerRecord.ts"],
     seeds: [0, 5].map((cutover) => {
       const generation = 2 as StateGeneration
       const pointer = { index, term, cutover: cutover as LogIndex, generation }
@@ -159,7 +159,7 @@ export const decoders: ReadonlyArray<Decoder> = [
   }),
   codec({
     name: "local-record",
-    modules: ["domain/log/LocalRecord.ts", "domain/encryption/WriterIdentity.ts"],
+    modules: ["domain/replication/log/LocalRecord.ts", "domain/encryption/WriterIdentity.ts"],
     seeds: locals.map((record) => bodyOf(LocalRecord.encode(record))),
     seal: sealedAs("local"),
     refusals: corrupted,
@@ -168,7 +168,7 @@ export const decoders: ReadonlyArray<Decoder> = [
   }),
   codec({
     name: "applied-record",
-    modules: ["domain/apply/AppliedRecord.ts"],
+    modules: ["domain/replication/apply/AppliedRecord.ts"],
     seeds: [
       bodyOf(
         AppliedRecord.encode(groupId, { index, term, revision: 9 as Revision, sidecarChecksum: 8 })
@@ -182,7 +182,7 @@ export const decoders: ReadonlyArray<Decoder> = [
   // A later release may append fields, so the bytes after the version have no canonical form.
   codec({
     name: "format-version",
-    modules: ["domain/state/FormatVersion.ts"],
+    modules: ["domain/storage/FormatVersion.ts"],
     seeds: [bodyOf(FormatVersion.encode("log", groupId))],
     seal: sealedAs("formatVersion/log"),
     refusals: ["RecordCorrupted", "FormatVersionUnknown"],
@@ -190,7 +190,7 @@ export const decoders: ReadonlyArray<Decoder> = [
   }),
   codec({
     name: "written-anew-record",
-    modules: ["domain/state/FileCreationRecord.ts"],
+    modules: ["domain/storage/FileCreationRecord.ts"],
     seeds: [bodyOf(FileCreationRecord.encode("log", groupId, index))],
     seal: sealedAs("writtenAnew/log"),
     refusals: corrupted,

@@ -1,13 +1,13 @@
 /** The record, the nodes and the private records of a sealed state file (SPEC §8). */
 
 import * as Result from "effect/Result"
-import { RecordCorrupted } from "../../../src/domain/bytes/Errors.ts"
+import { RecordCorrupted } from "../../../src/domain/base/bytes/Errors.ts"
+import * as NameKeys from "../../../src/domain/encryption/names/NameKeys.ts"
+import * as NameNode from "../../../src/domain/encryption/names/NameNode.ts"
+import * as NamesRecord from "../../../src/domain/encryption/names/NamesRecord.ts"
+import * as RowChecksum from "../../../src/domain/encryption/names/RowChecksum.ts"
+import { leafDataOf, SealedReader } from "../../../src/domain/encryption/names/SealedReader.ts"
 import type { LogIndex } from "../../../src/domain/Ids.ts"
-import * as NameKeys from "../../../src/domain/names/NameKeys.ts"
-import * as NameNode from "../../../src/domain/names/NameNode.ts"
-import * as NamesRecord from "../../../src/domain/names/NamesRecord.ts"
-import * as RowChecksum from "../../../src/domain/names/RowChecksum.ts"
-import { leafDataOf, SealedReader } from "../../../src/domain/names/SealedReader.ts"
 import { dataKeyOf } from "../../support/SealingRows.ts"
 import type { Decoder } from "../Decoder.ts"
 import { bodyOf, codec, groupId, sealedAs } from "./Codec.ts"
@@ -40,7 +40,7 @@ const withChecksums = (value: Uint8Array) =>
 export const decoders: ReadonlyArray<Decoder> = [
   codec({
     name: "row-checksums",
-    modules: ["domain/names/RowChecksum.ts"],
+    modules: ["domain/encryption/names/RowChecksum.ts"],
     seeds: [Buffer.of(0xff), Buffer.alloc(40, 1), Buffer.alloc(40, 5)].map(withChecksums),
     refusals,
     decode: (stored) => {
@@ -51,7 +51,7 @@ export const decoders: ReadonlyArray<Decoder> = [
   }),
   codec({
     name: "names-record",
-    modules: ["domain/names/NamesRecord.ts"],
+    modules: ["domain/encryption/names/NamesRecord.ts"],
     seeds: [keys, rotated].map((each) => bodyOf(each.record())),
     seal: sealedAs("names"),
     refusals,
@@ -60,7 +60,7 @@ export const decoders: ReadonlyArray<Decoder> = [
   }),
   codec({
     name: "carried-keys",
-    modules: ["domain/names/NamesRecord.ts"],
+    modules: ["domain/encryption/names/NamesRecord.ts"],
     seeds: [rotated, rotated.withoutCarried()].map((each) => bodyOf(each.record())),
     seal: sealedAs("names"),
     refusals,
@@ -72,7 +72,7 @@ export const decoders: ReadonlyArray<Decoder> = [
   }),
   codec({
     name: "name-node",
-    modules: ["domain/names/SealedReader.ts"],
+    modules: ["domain/encryption/names/SealedReader.ts"],
     seeds: [keys.sealNode(0, leaf)],
     refusals,
     decode: (row) => caught(() => readerOf(row).nodes.get(0)),
@@ -80,7 +80,7 @@ export const decoders: ReadonlyArray<Decoder> = [
   }),
   codec({
     name: "private-record",
-    modules: ["domain/names/SealedReader.ts"],
+    modules: ["domain/encryption/names/SealedReader.ts"],
     seeds: [keys.sealRecord("members", grantKey, Buffer.from("a grant"))],
     refusals,
     decode: (row) => caught(() => readerOf(row).get("members", grantKey)!),

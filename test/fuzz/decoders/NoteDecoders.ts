@@ -1,9 +1,9 @@
 /** The notes that a node keeps beside its log (SPEC §8). */
 import * as Result from "effect/Result"
 import type { Incarnation, LogIndex, MemberId, NodeName, Pin } from "../../../src/domain/Ids.ts"
-import * as PeersNote from "../../../src/domain/integrity/PeersNote.ts"
-import * as Note from "../../../src/domain/log/Note.ts"
-import type { Member } from "../../../src/domain/members/Member.ts"
+import type { Member } from "../../../src/domain/membership/members/Member.ts"
+import * as PeersNote from "../../../src/domain/replication/integrity/PeersNote.ts"
+import * as Note from "../../../src/domain/replication/log/Note.ts"
 import type { Decoder } from "../Decoder.ts"
 import { codec, groupId, sealedAs } from "./Codec.ts"
 
@@ -18,7 +18,7 @@ const members = [member, { ...member, pin: "cd".repeat(32) as Pin }]
 export const decoders: ReadonlyArray<Decoder> = [
   codec({
     name: "note",
-    modules: ["domain/log/Note.ts"],
+    modules: ["domain/replication/log/Note.ts"],
     seeds: [Buffer.from("a note")],
     seal: sealedAs(Note.damage),
     refusals: ["RecordCorrupted"],
@@ -27,7 +27,7 @@ export const decoders: ReadonlyArray<Decoder> = [
   }),
   codec({
     name: "peers-note",
-    modules: ["domain/integrity/PeersNote.ts"],
+    modules: ["domain/replication/integrity/PeersNote.ts"],
     seeds: [PeersNote.encode({ index: 9 as LogIndex, rewrappedIndex: 3 as LogIndex, members })],
     refusals: ["Malformed"],
     decode: PeersNote.decode,

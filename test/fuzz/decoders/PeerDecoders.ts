@@ -1,8 +1,8 @@
 /** The formats that arrive at the peer port (SPEC §3, §9, §16). */
 
 import * as Result from "effect/Result"
-import { ByteReader } from "../../../src/domain/bytes/ByteReader.ts"
-import { ByteWriter } from "../../../src/domain/bytes/ByteWriter.ts"
+import { ByteReader } from "../../../src/domain/base/bytes/ByteReader.ts"
+import { ByteWriter } from "../../../src/domain/base/bytes/ByteWriter.ts"
 import { DataKey } from "../../../src/domain/encryption/DataKey.ts"
 import type {
   ClusterId,
@@ -13,24 +13,24 @@ import type {
   Pin,
   Term
 } from "../../../src/domain/Ids.ts"
-import * as AdmissionAnswer from "../../../src/domain/peer/AdmissionAnswer.ts"
-import { PeerRefused } from "../../../src/domain/peer/Errors.ts"
-import * as Frame from "../../../src/domain/peer/Frame.ts"
-import * as Handshake from "../../../src/domain/peer/Handshake.ts"
-import * as Introduction from "../../../src/domain/peer/Introduction.ts"
-import * as Invitation from "../../../src/domain/peer/Invitation.ts"
-import * as Join from "../../../src/domain/peer/Join.ts"
-import * as JoinSecret from "../../../src/domain/peer/JoinSecret.ts"
-import * as KeyProof from "../../../src/domain/peer/KeyProof.ts"
-import * as NodeKey from "../../../src/domain/peer/NodeKey.ts"
-import * as PeerKeysRecord from "../../../src/domain/peer/PeerKeysRecord.ts"
-import * as PeerMessages from "../../../src/domain/peer/PeerMessages.ts"
-import * as SealedNodeKey from "../../../src/domain/peer/SealedNodeKey.ts"
-import * as Signature from "../../../src/domain/peer/Signature.ts"
-import * as SignedMessage from "../../../src/domain/peer/SignedMessage.ts"
-import * as Membership from "../../../src/domain/raft/Membership.ts"
-import * as MembershipRecord from "../../../src/domain/raft/MembershipRecord.ts"
-import type { Message } from "../../../src/domain/raft/Message.ts"
+import * as AdmissionAnswer from "../../../src/domain/replication/peer/AdmissionAnswer.ts"
+import { PeerRefused } from "../../../src/domain/replication/peer/Errors.ts"
+import * as Frame from "../../../src/domain/replication/peer/Frame.ts"
+import * as Handshake from "../../../src/domain/replication/peer/Handshake.ts"
+import * as Introduction from "../../../src/domain/replication/peer/Introduction.ts"
+import * as Invitation from "../../../src/domain/replication/peer/Invitation.ts"
+import * as Join from "../../../src/domain/replication/peer/Join.ts"
+import * as JoinSecret from "../../../src/domain/replication/peer/JoinSecret.ts"
+import * as KeyProof from "../../../src/domain/replication/peer/KeyProof.ts"
+import * as NodeKey from "../../../src/domain/replication/peer/NodeKey.ts"
+import * as PeerKeysRecord from "../../../src/domain/replication/peer/PeerKeysRecord.ts"
+import * as PeerMessages from "../../../src/domain/replication/peer/PeerMessages.ts"
+import * as SealedNodeKey from "../../../src/domain/replication/peer/SealedNodeKey.ts"
+import * as Signature from "../../../src/domain/replication/peer/Signature.ts"
+import * as SignedMessage from "../../../src/domain/replication/peer/SignedMessage.ts"
+import * as Membership from "../../../src/domain/replication/raft/Membership.ts"
+import * as MembershipRecord from "../../../src/domain/replication/raft/MembershipRecord.ts"
+import type { Message } from "../../../src/domain/replication/raft/Message.ts"
 import { type Decoder, piecesOf, refused, type Verdict } from "../Decoder.ts"
 import { codec, groupId } from "./Codec.ts"
 import { incarnation, nodeName } from "./LogDecoders.ts"
@@ -146,7 +146,7 @@ function readFrames(pieces: ReadonlyArray<Uint8Array>): {
 
 const frameDecoder: Decoder = {
   name: "frames",
-  modules: ["domain/peer/Frame.ts"],
+  modules: ["domain/replication/peer/Frame.ts"],
   seeds: [
     frame("hello", "hello"),
     Buffer.concat([frame("messages", "m"), frame("alive", ""), frame("chunk", "c".repeat(300))]),
@@ -198,7 +198,7 @@ export const decoders: ReadonlyArray<Decoder> = [
   textDecoder(
     {
       name: "invitation",
-      modules: ["domain/peer/Invitation.ts"],
+      modules: ["domain/replication/peer/Invitation.ts"],
       seeds: [
         Buffer.from(Invitation.format({ host: "::1", port: 7 }, "ab".repeat(32) as Pin, secret))
       ]
@@ -208,7 +208,7 @@ export const decoders: ReadonlyArray<Decoder> = [
   textDecoder(
     {
       name: "join",
-      modules: ["domain/peer/Join.ts"],
+      modules: ["domain/replication/peer/Join.ts"],
       seeds: [
         Buffer.from("n1.example.org:7"),
         Buffer.from(Invitation.format({ host: "::1", port: 7 }, "ab".repeat(32) as Pin, secret))
@@ -219,7 +219,7 @@ export const decoders: ReadonlyArray<Decoder> = [
   textDecoder(
     {
       name: "bootstrap-secret",
-      modules: ["domain/peer/JoinSecret.ts"],
+      modules: ["domain/replication/peer/JoinSecret.ts"],
       seeds: [Buffer.from(`${secret}\n`), Buffer.from(`\ufeff${secret}\r\n`, "utf16le")]
     },
     JoinSecret.parseFile
@@ -227,7 +227,7 @@ export const decoders: ReadonlyArray<Decoder> = [
   frameDecoder,
   codec({
     name: "greeting",
-    modules: ["domain/peer/Handshake.ts"],
+    modules: ["domain/replication/peer/Handshake.ts"],
     seeds: [
       { node },
       { node: { ...node, endpoint: "", address: "" } },
@@ -239,7 +239,7 @@ export const decoders: ReadonlyArray<Decoder> = [
   }),
   codec({
     name: "peer-refusal",
-    modules: ["domain/peer/Handshake.ts"],
+    modules: ["domain/replication/peer/Handshake.ts"],
     seeds: (["diskRolledBack", "otherCluster"] as const).map((reason) =>
       Handshake.encodeRefusal(new PeerRefused({ reason, peer: nodeName, memberId: 3 }))
     ),
@@ -249,7 +249,7 @@ export const decoders: ReadonlyArray<Decoder> = [
   }),
   codec({
     name: "introduction",
-    modules: ["domain/peer/Introduction.ts"],
+    modules: ["domain/replication/peer/Introduction.ts"],
     seeds: [introduction, { ...introduction, listDigest: undefined, hasKek: false }].map(
       Introduction.encode
     ),
@@ -259,7 +259,7 @@ export const decoders: ReadonlyArray<Decoder> = [
   }),
   codec({
     name: "admission-answer",
-    modules: ["domain/peer/AdmissionAnswer.ts"],
+    modules: ["domain/replication/peer/AdmissionAnswer.ts"],
     seeds: answers.map(AdmissionAnswer.encode),
     refusals: malformed,
     decode: AdmissionAnswer.decode,
@@ -267,7 +267,7 @@ export const decoders: ReadonlyArray<Decoder> = [
   }),
   codec({
     name: "proven-introduction",
-    modules: ["domain/peer/SignedMessage.ts"],
+    modules: ["domain/replication/peer/SignedMessage.ts"],
     seeds: [SignedMessage.encode({ signature: voucher, said: Introduction.encode(introduction) })],
     refusals: malformed,
     decode: SignedMessage.decode,
@@ -275,7 +275,7 @@ export const decoders: ReadonlyArray<Decoder> = [
   }),
   codec({
     name: "key-proof",
-    modules: ["domain/peer/KeyProof.ts"],
+    modules: ["domain/replication/peer/KeyProof.ts"],
     seeds: [keyProofOf(voucher)],
     refusals: malformed,
     decode: KeyProof.decode,
@@ -283,7 +283,7 @@ export const decoders: ReadonlyArray<Decoder> = [
   }),
   codec({
     name: "peer-keys",
-    modules: ["domain/peer/PeerKeysRecord.ts", "domain/peer/PinTable.ts"],
+    modules: ["domain/replication/peer/PeerKeysRecord.ts", "domain/replication/peer/PinTable.ts"],
     seeds: [PeerKeysRecord.empty, { told: pins, vouchers: [voucher] }].map(PeerKeysRecord.encode),
     refusals: ["RecordCorrupted"],
     decode: PeerKeysRecord.decode,
@@ -291,7 +291,7 @@ export const decoders: ReadonlyArray<Decoder> = [
   }),
   codec({
     name: "sealed-node-key",
-    modules: ["domain/peer/SealedNodeKey.ts"],
+    modules: ["domain/replication/peer/SealedNodeKey.ts"],
     seeds: [sealedNodeKey],
     refusals: ["RecordCorrupted"],
     decode: SealedNodeKey.decode,
@@ -299,7 +299,7 @@ export const decoders: ReadonlyArray<Decoder> = [
   }),
   codec({
     name: "peer-messages",
-    modules: ["domain/peer/PeerMessages.ts"],
+    modules: ["domain/replication/peer/PeerMessages.ts"],
     seeds: [
       ...messages.map((message) => PeerMessages.encode([message])),
       PeerMessages.encode(messages)
@@ -310,7 +310,7 @@ export const decoders: ReadonlyArray<Decoder> = [
   }),
   codec({
     name: "configuration",
-    modules: ["domain/raft/MembershipRecord.ts"],
+    modules: ["domain/replication/raft/MembershipRecord.ts"],
     seeds: [joint, Membership.make([member(1), member(2)], [member(9)])].map(encodeMembership),
     refusals: malformed,
     decode: (bytes) => {

@@ -1,10 +1,10 @@
 /** The log commands and state records of the rewrite (SPEC §7, §8, §18). */
 
-import * as SealsRecord from "../../../src/domain/apply/SealsRecord.ts"
 import * as FullRotation from "../../../src/domain/encryption/FullRotation.ts"
 import * as RewriteCommand from "../../../src/domain/encryption/RewriteCommand.ts"
 import type { KeyId, LogIndex } from "../../../src/domain/Ids.ts"
-import * as RewriteRecord from "../../../src/domain/state/RewriteRecord.ts"
+import * as SealsRecord from "../../../src/domain/replication/apply/SealsRecord.ts"
+import * as RewriteRecord from "../../../src/domain/storage/RewriteRecord.ts"
 import type { Decoder } from "../Decoder.ts"
 import { bodyOf, codec, groupId, sealedAs } from "./Codec.ts"
 
@@ -37,7 +37,7 @@ export const decoders: ReadonlyArray<Decoder> = [
   }),
   codec({
     name: "resealing",
-    modules: ["domain/state/RewriteRecord.ts"],
+    modules: ["domain/storage/RewriteRecord.ts"],
     seeds: [bodyOf(RewriteRecord.encode(groupId, resealing))],
     seal: sealedAs("sidecar/resealing"),
     refusals: corrupted,
@@ -65,7 +65,7 @@ export const decoders: ReadonlyArray<Decoder> = [
   }),
   codec({
     name: "seals",
-    modules: ["domain/apply/SealsRecord.ts"],
+    modules: ["domain/replication/apply/SealsRecord.ts"],
     seeds: [bodyOf(SealsRecord.encode(groupId, { storage: 3, raft: 4 }))],
     seal: sealedAs("sidecar/seals"),
     refusals: corrupted,

@@ -2,14 +2,14 @@
 import * as Result from "effect/Result"
 import { DataKey, KeyEncryptionKey } from "../../../src/domain/encryption/DataKey.ts"
 import type { ClusterId, KeyId, LogIndex, Revision } from "../../../src/domain/Ids.ts"
-import * as NodeKey from "../../../src/domain/peer/NodeKey.ts"
+import * as NodeKey from "../../../src/domain/replication/peer/NodeKey.ts"
 import {
   type Head,
   provable,
   SnapshotFileReader,
   SnapshotFileWriter
-} from "../../../src/domain/snapshot/SnapshotFile.ts"
-import * as SnapshotProof from "../../../src/domain/snapshot/SnapshotProof.ts"
+} from "../../../src/domain/replication/snapshot/SnapshotFile.ts"
+import * as SnapshotProof from "../../../src/domain/replication/snapshot/SnapshotProof.ts"
 import { type Decoder, piecesOf, refused, type Verdict } from "../Decoder.ts"
 
 const clusterId = "c".repeat(32) as ClusterId
@@ -65,7 +65,7 @@ function read(pieces: ReadonlyArray<Uint8Array>): Verdict {
 
 export const decoder: Decoder = {
   name: "snapshot-file",
-  modules: ["domain/snapshot/SnapshotFile.ts"],
+  modules: ["domain/replication/snapshot/SnapshotFile.ts"],
   seeds: [file(false), file(true)],
   refusals: ["SnapshotCorrupted", "SnapshotVersionUnknown"],
   run: (bytes, random) => {

@@ -10,8 +10,6 @@ import * as StorageEnvelope from "../../../src/domain/encryption/StorageEnvelope
 import * as WrappedDek from "../../../src/domain/encryption/WrappedDek.ts"
 import * as WriterRecord from "../../../src/domain/encryption/WriterRecord.ts"
 import * as WriterRegistry from "../../../src/domain/encryption/WriterRegistry.ts"
-import type { Grant } from "../../../src/domain/grants/Access.ts"
-import * as AccessCommand from "../../../src/domain/grants/AccessCommand.ts"
 import type {
   ClusterId,
   KeyId,
@@ -24,15 +22,17 @@ import type {
   Term,
   WriterId
 } from "../../../src/domain/Ids.ts"
-import * as Level from "../../../src/domain/level/Level.ts"
-import type { SessionId } from "../../../src/domain/log/Request.ts"
-import * as Members from "../../../src/domain/members/Members.ts"
-import * as MembersContext from "../../../src/domain/members/MembersContext.ts"
-import * as MembersRecord from "../../../src/domain/members/MembersRecord.ts"
-import * as Membership from "../../../src/domain/raft/Membership.ts"
-import * as MembershipChange from "../../../src/domain/raft/MembershipChange.ts"
-import * as ResultEnvelope from "../../../src/domain/session/ResultEnvelope.ts"
-import * as SessionRecord from "../../../src/domain/session/SessionRecord.ts"
+import type { Grant } from "../../../src/domain/membership/grants/Access.ts"
+import * as AccessCommand from "../../../src/domain/membership/grants/AccessCommand.ts"
+import * as Level from "../../../src/domain/membership/level/Level.ts"
+import * as Members from "../../../src/domain/membership/members/Members.ts"
+import * as MembersContext from "../../../src/domain/membership/members/MembersContext.ts"
+import * as MembersRecord from "../../../src/domain/membership/members/MembersRecord.ts"
+import type { SessionId } from "../../../src/domain/replication/log/Request.ts"
+import * as Membership from "../../../src/domain/replication/raft/Membership.ts"
+import * as MembershipChange from "../../../src/domain/replication/raft/MembershipChange.ts"
+import * as ResultEnvelope from "../../../src/domain/store/session/ResultEnvelope.ts"
+import * as SessionRecord from "../../../src/domain/store/session/SessionRecord.ts"
 import * as Encoders from "../../support/Encoders.ts"
 import type { Decoder } from "../Decoder.ts"
 import { bodyOf, codec, groupId, inputOf, sealedAs, sealedRows, seedOf, tableOf } from "./Codec.ts"
@@ -208,7 +208,7 @@ const tables: ReadonlyArray<Decoder> = [
   }),
   codec({
     name: "members-table",
-    modules: ["domain/members/MembersRecord.ts", "domain/members/Member.ts"],
+    modules: ["domain/membership/members/MembersRecord.ts", "domain/membership/members/Member.ts"],
     seeds: [members, accessible, renewed, recorded, widened].map((state) => seedOf(rowsOf(state))),
     seal: sealedRows("members"),
     refusals: corrupted,
@@ -219,7 +219,7 @@ const tables: ReadonlyArray<Decoder> = [
   }),
   codec({
     name: "session",
-    modules: ["domain/session/SessionRecord.ts"],
+    modules: ["domain/store/session/SessionRecord.ts"],
     seeds: [bodyOf(SessionRecord.encodeSession(groupId, sessionKey, session))],
     seal: sealedAs(sessionLabel(sessionKey)),
     refusals: corrupted,
@@ -228,7 +228,7 @@ const tables: ReadonlyArray<Decoder> = [
   }),
   codec({
     name: "session-result",
-    modules: ["domain/session/SessionRecord.ts"],
+    modules: ["domain/store/session/SessionRecord.ts"],
     seeds: [result, { ...result, isSealed: true }].map((each) =>
       bodyOf(SessionRecord.encodeResult(groupId, resultKey, each))
     ),
@@ -239,7 +239,7 @@ const tables: ReadonlyArray<Decoder> = [
   }),
   codec({
     name: "gathered-results",
-    modules: ["domain/session/SessionRecord.ts"],
+    modules: ["domain/store/session/SessionRecord.ts"],
     seeds: [
       SessionRecord.encodeGathered([
         { sequence: 3, latin1: "done" },
@@ -252,7 +252,7 @@ const tables: ReadonlyArray<Decoder> = [
   }),
   codec({
     name: "session-count",
-    modules: ["domain/session/SessionRecord.ts"],
+    modules: ["domain/store/session/SessionRecord.ts"],
     seeds: [bodyOf(SessionRecord.encodeCount(groupId, 3))],
     seal: sealedAs(sessionLabel(SessionRecord.countKey)),
     refusals: corrupted,
@@ -272,7 +272,7 @@ const entries: ReadonlyArray<Decoder> = [
   }),
   codec({
     name: "membership-change",
-    modules: ["domain/raft/MembershipChange.ts"],
+    modules: ["domain/replication/raft/MembershipChange.ts"],
     seeds: changes.map(MembershipChange.encode),
     refusals: ["undefined"],
     decode: (bytes) => orFail(MembershipChange.decode(bytes)),
@@ -280,7 +280,7 @@ const entries: ReadonlyArray<Decoder> = [
   }),
   codec({
     name: "members-of-a-change",
-    modules: ["domain/members/MembersContext.ts"],
+    modules: ["domain/membership/members/MembersContext.ts"],
     seeds: [MembersContext.encode([]), MembersContext.encode(memberList)],
     refusals: ["undefined"],
     decode: (bytes) => orFail(MembersContext.decode(bytes)),
@@ -288,7 +288,7 @@ const entries: ReadonlyArray<Decoder> = [
   }),
   codec({
     name: "access-command",
-    modules: ["domain/grants/AccessCommand.ts"],
+    modules: ["domain/membership/grants/AccessCommand.ts"],
     seeds: [
       AccessCommand.encode({ _tag: "GrantAccess", grant }),
       AccessCommand.encode({ _tag: "GrantAccess", grant: { ...grant, otherPrefixes } }),
@@ -308,7 +308,7 @@ const entries: ReadonlyArray<Decoder> = [
   }),
   codec({
     name: "raised-level",
-    modules: ["domain/level/Level.ts"],
+    modules: ["domain/membership/level/Level.ts"],
     seeds: [Level.encode({ level: 2, pins }), Level.encode({ level: 2, pins: new Map() })],
     refusals: ["Malformed"],
     decode: Level.decode,
@@ -336,7 +336,7 @@ const envelopes: ReadonlyArray<Decoder> = [
   }),
   codec({
     name: "result-envelope",
-    modules: ["domain/session/ResultEnvelope.ts"],
+    modules: ["domain/store/session/ResultEnvelope.ts"],
     seeds: [ResultEnvelope.seal(storageDek, binding, plaintext)],
     refusals: ["EnvelopeRefused"],
     decode: (sealed) => ResultEnvelope.open(keys, binding, sealed),

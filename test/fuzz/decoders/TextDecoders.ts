@@ -1,15 +1,15 @@
 /** Text that users save or type, in any encoding, and the keys and values in it. */
 import * as Result from "effect/Result"
-import * as AccessFile from "../../../src/domain/access/AccessFile.ts"
-import * as Target from "../../../src/domain/api/Target.ts"
-import * as TextLines from "../../../src/domain/bytes/TextLines.ts"
-import * as DatabaseUrl from "../../../src/domain/database-log/DatabaseUrl.ts"
+import * as TextLines from "../../../src/domain/base/bytes/TextLines.ts"
 import type { Pin } from "../../../src/domain/Ids.ts"
-import * as ForeignFormats from "../../../src/domain/kv/ForeignFormats.ts"
-import { KeyValueCsvReader } from "../../../src/domain/kv/KeyValueCsv.ts"
-import { KeyValueReader } from "../../../src/domain/kv/KeyValueLines.ts"
-import * as FounderCapabilities from "../../../src/domain/members/FounderCapabilities.ts"
-import * as JoinSecret from "../../../src/domain/peer/JoinSecret.ts"
+import * as AccessFile from "../../../src/domain/membership/access/AccessFile.ts"
+import * as FounderCapabilities from "../../../src/domain/membership/members/FounderCapabilities.ts"
+import * as JoinSecret from "../../../src/domain/replication/peer/JoinSecret.ts"
+import * as DatabaseUrl from "../../../src/domain/replication/postgres/DatabaseUrl.ts"
+import * as Target from "../../../src/domain/server/api/Target.ts"
+import * as ForeignFormats from "../../../src/domain/store/kv/ForeignFormats.ts"
+import { KeyValueCsvReader } from "../../../src/domain/store/kv/KeyValueCsv.ts"
+import { KeyValueReader } from "../../../src/domain/store/kv/KeyValueLines.ts"
 import { type Decoder, piecesOf, refused, type Verdict } from "../Decoder.ts"
 
 const content = 'first\r\n{"key":"Zürich 😀"}\n\nlast'
@@ -91,7 +91,7 @@ const textOf = (
 export const decoders: ReadonlyArray<Decoder> = [
   {
     name: "saved-text",
-    modules: ["domain/bytes/TextLines.ts"],
+    modules: ["domain/base/bytes/TextLines.ts"],
     seeds: [Buffer.from(content), littleEndian, Buffer.from(littleEndian).swap16()],
     extremes: () => [
       Buffer.alloc(100_000, "\n"),
@@ -113,7 +113,7 @@ export const decoders: ReadonlyArray<Decoder> = [
   },
   {
     name: "access-file",
-    modules: ["domain/access/AccessFile.ts"],
+    modules: ["domain/membership/access/AccessFile.ts"],
     seeds: [Buffer.from(accessFile), Buffer.from(`\u{feff}${accessFile}`, "utf16le")],
     extremes: () => [Buffer.from("[".repeat(60_000)), Buffer.from('{"version":'.repeat(5_000))],
     refusals: ["undefined"],
@@ -122,10 +122,10 @@ export const decoders: ReadonlyArray<Decoder> = [
         ? refused("undefined")
         : { _tag: "Accepted", kind: "file", spelling: undefined }
   },
-  textOf("target", "domain/api/Target.ts", ["10.0.0.1:7070", "/data/SOCKET"], Target.parse),
+  textOf("target", "domain/server/api/Target.ts", ["10.0.0.1:7070", "/data/SOCKET"], Target.parse),
   textOf(
     "database-url",
-    "domain/database-log/DatabaseUrl.ts",
+    "domain/replication/postgres/DatabaseUrl.ts",
     [
       "postgres://app:p%40ss@db.example:5432/store?sslmode=verify-ca&sslrootcert=/ca.pem",
       "postgresql://[::1]/store?host=/run/postgresql&channel_binding=prefer"
@@ -134,13 +134,13 @@ export const decoders: ReadonlyArray<Decoder> = [
   ),
   textOf(
     "founder-ability",
-    "domain/members/FounderCapabilities.ts",
+    "domain/membership/members/FounderCapabilities.ts",
     ["1.2.3+10", FounderCapabilities.format("1.2.3", { level: 10, kekId: "0123456789abcdef" })],
     FounderCapabilities.parse
   ),
   {
     name: "key-value-lines",
-    modules: ["domain/kv/KeyValueLines.ts"],
+    modules: ["domain/store/kv/KeyValueLines.ts"],
     seeds: keyValueLines.map((lines) => Buffer.from(lines)),
     extremes: () => [Buffer.from("[".repeat(100_000)), Buffer.from('{"key":'.repeat(50_000))],
     refusals: ["KeyValueLineInvalid", "TextUnreadable"],
@@ -148,7 +148,7 @@ export const decoders: ReadonlyArray<Decoder> = [
   },
   {
     name: "key-value-csv",
-    modules: ["domain/kv/CsvRows.ts", "domain/kv/KeyValueCsv.ts"],
+    modules: ["domain/store/kv/CsvRows.ts", "domain/store/kv/KeyValueCsv.ts"],
     seeds: [...tables.map((table) => Buffer.from(table)), Buffer.from(tables[1]!, "utf16le")],
     extremes: () => [Buffer.alloc(100_000, '"'), Buffer.alloc(100_000, ",")],
     refusals: ["KeyValueLineInvalid", "TextUnreadable"],
@@ -156,7 +156,7 @@ export const decoders: ReadonlyArray<Decoder> = [
   },
   {
     name: "import-etcd",
-    modules: ["domain/kv/JsonParts.ts"],
+    modules: ["domain/store/kv/JsonParts.ts"],
     seeds: [
       Buffer.from(
         '{"header":{},"kvs":[{"key":"YQ==","create_revision":2,"mod_revision":2,"version":1,"value":"AP8="}]}'
@@ -167,21 +167,21 @@ export const decoders: ReadonlyArray<Decoder> = [
   },
   {
     name: "import-consul",
-    modules: ["domain/kv/JsonParts.ts"],
+    modules: ["domain/store/kv/JsonParts.ts"],
     seeds: [Buffer.from('[{"key":"a","flags":0,"value":"eA=="},{"key":"b","flags":1,"value":""}]')],
     refusals: ["KeyValueLineInvalid", "TextUnreadable"],
     run: sameInPieces(() => ForeignFormats.consul())
   },
   {
     name: "import-vault",
-    modules: ["domain/kv/JsonParts.ts"],
+    modules: ["domain/store/kv/JsonParts.ts"],
     seeds: [Buffer.from('{"request_id":"","data":{"a":"x","b":[1, {}]}}')],
     refusals: ["KeyValueLineInvalid", "TextUnreadable"],
     run: sameInPieces(() => ForeignFormats.vault(""))
   },
   {
     name: "import-env",
-    modules: ["domain/bytes/EnvFile.ts"],
+    modules: ["domain/base/bytes/EnvFile.ts"],
     seeds: [Buffer.from('# c\nexport A=1 # c\nB="x\ny"\n')],
     refusals: ["KeyValueLineInvalid", "TextUnreadable"],
     run: sameInPieces(() => ForeignFormats.env(""))

@@ -1,17 +1,18 @@
 /** The wire and storage formats of the change history and of leases (SPEC §8, §22, §23). */
-import * as ChangeFrame from "../../../src/domain/api/ChangeFrame.ts"
+
 import * as KeyDates from "../../../src/domain/encryption/KeyDates.ts"
-import * as ExpireCommand from "../../../src/domain/expiry/ExpireCommand.ts"
 import type { KeyId, LeaseId, LogIndex, Revision } from "../../../src/domain/Ids.ts"
-import * as RevisionCommand from "../../../src/domain/kv/RevisionCommand.ts"
 import * as Limits from "../../../src/domain/Limits.ts"
-import type { LeaseCommand } from "../../../src/domain/lease/LeaseCommand.ts"
-import * as LeaseCommands from "../../../src/domain/lease/LeaseCommand.ts"
-import * as LeaseRecord from "../../../src/domain/lease/LeaseRecord.ts"
-import * as PurgeCommand from "../../../src/domain/log/PurgeCommand.ts"
-import * as PurgeRecord from "../../../src/domain/state/PurgeRecord.ts"
-import * as HistoryCommand from "../../../src/domain/watch/HistoryCommand.ts"
-import * as HistoryRecord from "../../../src/domain/watch/HistoryRecord.ts"
+import * as PurgeCommand from "../../../src/domain/replication/log/PurgeCommand.ts"
+import * as ChangeFrame from "../../../src/domain/server/api/ChangeFrame.ts"
+import * as PurgeRecord from "../../../src/domain/storage/PurgeRecord.ts"
+import * as ExpireCommand from "../../../src/domain/store/expiry/ExpireCommand.ts"
+import * as RevisionCommand from "../../../src/domain/store/kv/RevisionCommand.ts"
+import type { LeaseCommand } from "../../../src/domain/store/lease/LeaseCommand.ts"
+import * as LeaseCommands from "../../../src/domain/store/lease/LeaseCommand.ts"
+import * as LeaseRecord from "../../../src/domain/store/lease/LeaseRecord.ts"
+import * as HistoryCommand from "../../../src/domain/store/watch/HistoryCommand.ts"
+import * as HistoryRecord from "../../../src/domain/store/watch/HistoryRecord.ts"
 import type { Decoder } from "../Decoder.ts"
 import { bodyOf, codec, groupId, sealedAs } from "./Codec.ts"
 
@@ -36,7 +37,7 @@ const labelOf = (rowKey: Uint8Array) => `leases/${Buffer.from(rowKey).toString("
 export const decoders: ReadonlyArray<Decoder> = [
   codec({
     name: "frame-of-changes",
-    modules: ["domain/api/ChangeFrame.ts"],
+    modules: ["domain/server/api/ChangeFrame.ts"],
     seeds: [
       ChangeFrame.encode([
         { revision: revision(7), changes: [] },
@@ -55,7 +56,7 @@ export const decoders: ReadonlyArray<Decoder> = [
   }),
   codec({
     name: "history-command",
-    modules: ["domain/watch/HistoryCommand.ts"],
+    modules: ["domain/store/watch/HistoryCommand.ts"],
     seeds: [0, Limits.historyBytesDefault].map((bytesMax) => HistoryCommand.encode({ bytesMax })),
     refusals,
     decode: HistoryCommand.decode,
@@ -63,7 +64,7 @@ export const decoders: ReadonlyArray<Decoder> = [
   }),
   codec({
     name: "revision-command",
-    modules: ["domain/kv/RevisionCommand.ts"],
+    modules: ["domain/store/kv/RevisionCommand.ts"],
     seeds: [RevisionCommand.encode({ _tag: "RaiseRevision", atLeast: revision(10 ** 9) })],
     refusals,
     decode: RevisionCommand.decode,
@@ -71,7 +72,7 @@ export const decoders: ReadonlyArray<Decoder> = [
   }),
   codec({
     name: "expire-command",
-    modules: ["domain/expiry/ExpireCommand.ts"],
+    modules: ["domain/store/expiry/ExpireCommand.ts"],
     seeds: [
       ExpireCommand.encode({
         _tag: "Expire",
@@ -84,7 +85,7 @@ export const decoders: ReadonlyArray<Decoder> = [
   }),
   codec({
     name: "history-record",
-    modules: ["domain/watch/HistoryRecord.ts"],
+    modules: ["domain/store/watch/HistoryRecord.ts"],
     seeds: [bodyOf(HistoryRecord.encode(groupId, history))],
     seal: sealedAs("sidecar/history"),
     refusals: ["RecordCorrupted"],
@@ -110,7 +111,7 @@ export const decoders: ReadonlyArray<Decoder> = [
   }),
   codec({
     name: "purge-command",
-    modules: ["domain/log/PurgeCommand.ts"],
+    modules: ["domain/replication/log/PurgeCommand.ts"],
     seeds: [
       PurgeCommand.encode({ _tag: "BeginPurge", graceMillis: 60_000 }),
       PurgeCommand.encode({
@@ -127,7 +128,7 @@ export const decoders: ReadonlyArray<Decoder> = [
   }),
   codec({
     name: "purge-record",
-    modules: ["domain/state/PurgeRecord.ts"],
+    modules: ["domain/storage/PurgeRecord.ts"],
     seeds: [
       bodyOf(
         PurgeRecord.encode(groupId, {
@@ -146,7 +147,7 @@ export const decoders: ReadonlyArray<Decoder> = [
   }),
   codec({
     name: "lease-command",
-    modules: ["domain/lease/LeaseCommand.ts"],
+    modules: ["domain/store/lease/LeaseCommand.ts"],
     seeds: leaseCommands.map(LeaseCommands.encode),
     refusals,
     decode: LeaseCommands.decode,
@@ -154,7 +155,7 @@ export const decoders: ReadonlyArray<Decoder> = [
   }),
   codec({
     name: "lease-record",
-    modules: ["domain/lease/LeaseRecord.ts"],
+    modules: ["domain/store/lease/LeaseRecord.ts"],
     seeds: [bodyOf(LeaseRecord.encodeLease(groupId, leaseKey, { ttlMillis: 5_000, keyCount: 3 }))],
     seal: sealedAs(labelOf(leaseKey)),
     refusals: ["RecordCorrupted"],
@@ -163,7 +164,7 @@ export const decoders: ReadonlyArray<Decoder> = [
   }),
   codec({
     name: "count-of-leases",
-    modules: ["domain/lease/LeaseRecord.ts"],
+    modules: ["domain/store/lease/LeaseRecord.ts"],
     seeds: [bodyOf(LeaseRecord.encodeCount(groupId, 7))],
     seal: sealedAs(labelOf(LeaseRecord.countKey)),
     refusals: ["RecordCorrupted"],

@@ -5,9 +5,9 @@ import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import type { NodeName } from "../../../src/domain/Ids.ts"
 import * as SealogClient from "../../../src/layers/client/SealogClient.ts"
-import { ClusterAdmin } from "../../../src/services/administration/ClusterAdmin.ts"
-import { Cutover } from "../../../src/services/cutover/Cutover.ts"
+import { Cutover } from "../../../src/services/encryption/Cutover.ts"
 import { EncryptionAdmin } from "../../../src/services/encryption/EncryptionAdmin.ts"
+import { ClusterAdmin } from "../../../src/services/membership/ClusterAdmin.ts"
 import { servedNode } from "../../support/ServedNode.ts"
 
 describe("a client that administers a cluster over a socket", () => {

@@ -1,6 +1,6 @@
 /** Checks a client's queue of waiting calls against a plain list. */
 import { describe, expect, it } from "vitest"
-import * as KvFrame from "../../../src/domain/api/KvFrame.ts"
+import * as KvFrame from "../../../src/domain/server/api/KvFrame.ts"
 import { bounds, CallQueue } from "../../../src/layers/client/CallQueue.ts"
 
 const call = (name: string, { bytes = 1, resultBytes = 0 } = {}) => ({ name, bytes, resultBytes })

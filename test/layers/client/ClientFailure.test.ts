@@ -1,8 +1,12 @@
 /** A failure in transit is reported accurately: either nothing was applied, or the outcome is unknown. */
 import { describe, expect, it } from "vitest"
-import * as Errors from "../../../src/domain/api/Errors.ts"
-import * as FailureMeaning from "../../../src/domain/api/FailureMeaning.ts"
-import { LeaderLost, ProposalTimedOut, SpaceLow } from "../../../src/domain/engine/Errors.ts"
+import {
+  LeaderLost,
+  ProposalTimedOut,
+  SpaceLow
+} from "../../../src/domain/replication/engine/Errors.ts"
+import * as Errors from "../../../src/domain/server/api/Errors.ts"
+import * as FailureMeaning from "../../../src/domain/server/api/FailureMeaning.ts"
 import * as ClientFailure from "../../../src/layers/client/ClientFailure.ts"
 
 const at = { endpoint: "127.0.0.1:1", cause: "it was cut" }

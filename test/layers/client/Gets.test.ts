@@ -7,7 +7,7 @@ import * as Layer from "effect/Layer"
 import * as Scope from "effect/Scope"
 import * as Limits from "../../../src/domain/Limits.ts"
 import * as SealogClient from "../../../src/layers/client/SealogClient.ts"
-import { KvStore } from "../../../src/services/requests/KvStore.ts"
+import { KvStore } from "../../../src/services/store/KvStore.ts"
 import { servedNode } from "../../support/ServedNode.ts"
 
 const bytes = (text: string) => Buffer.from(text)

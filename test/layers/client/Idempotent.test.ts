@@ -3,14 +3,18 @@ import { describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import * as TestClock from "effect/testing/TestClock"
-import { ConnectionLost, EndpointUnreachable } from "../../../src/domain/api/Errors.ts"
 import {
   CutoverInFlight,
   CutoverOutcomeUnknown,
   DrainTimedOut,
   StorageEnvelopeNotEnabled
 } from "../../../src/domain/encryption/Errors.ts"
-import { LeaderNotReady, NodeStopped, NotLeader } from "../../../src/domain/engine/Errors.ts"
+import {
+  LeaderNotReady,
+  NodeStopped,
+  NotLeader
+} from "../../../src/domain/replication/engine/Errors.ts"
+import { ConnectionLost, EndpointUnreachable } from "../../../src/domain/server/api/Errors.ts"
 import * as RpcIdempotent from "../../../src/layers/client/Idempotent.ts"
 import { start } from "../../support/Fibers.ts"
 

@@ -3,7 +3,7 @@ import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as SealogClient from "../../../src/layers/client/SealogClient.ts"
-import { KvStore } from "../../../src/services/requests/KvStore.ts"
+import { KvStore } from "../../../src/services/store/KvStore.ts"
 import { describeKvStore } from "../../contracts/KvStore.ts"
 import { servedNode } from "../../support/ServedNode.ts"
 

@@ -1,10 +1,10 @@
 /** The client of `kv range` and `kv export` asks for packed pages. */
 import { expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
-import type { PayloadOf, SuccessOf } from "../../../src/domain/api/Operations.ts"
-import * as PackedPage from "../../../src/domain/api/PackedPage.ts"
 import type { Revision } from "../../../src/domain/Ids.ts"
-import * as Span from "../../../src/domain/kv/Span.ts"
+import type { PayloadOf, SuccessOf } from "../../../src/domain/server/api/Operations.ts"
+import * as PackedPage from "../../../src/domain/server/api/PackedPage.ts"
+import * as Span from "../../../src/domain/store/kv/Span.ts"
 import type * as Endpoints from "../../../src/layers/client/Endpoints.ts"
 import * as RpcClientSocket from "../../../src/layers/client/RpcClientSocket.ts"
 

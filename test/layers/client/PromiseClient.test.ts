@@ -5,7 +5,7 @@ import { format } from "node:util"
 import { assert, describe, expect, it, vi } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import { type ConnectedClient, connect } from "../../../src/layers/client/PromiseClient.ts"
-import { KvCompare } from "../../../src/layers/program/KvParts.ts"
+import { KvCompare } from "../../../src/layers/library/values/KvParts.ts"
 import { servedNode } from "../../support/ServedNode.ts"
 
 const text = (found: { readonly value: Uint8Array } | undefined) =>

@@ -15,7 +15,7 @@ import {
   encryptEverything,
   runProcedure
 } from "../../../src/client.ts"
-import { AccessDenied } from "../../../src/domain/grants/Errors.ts"
+import { AccessDenied } from "../../../src/domain/membership/grants/Errors.ts"
 import {
   KekProvider,
   KeyEncryptionKey,
@@ -31,13 +31,13 @@ import * as UiActions from "../../../src/layers/http/UiActions.ts"
 import * as UiEncryption from "../../../src/layers/http/UiEncryption.ts"
 import * as EncryptEverything from "../../../src/layers/procedures/EncryptEverything.ts"
 import * as EncryptionAudit from "../../../src/layers/procedures/EncryptionAudit.ts"
-import { Telemetry } from "../../../src/services/telemetry/Telemetry.ts"
+import { Telemetry } from "../../../src/services/base/Telemetry.ts"
 import { type Answers, answering } from "../../support/Answering.ts"
 import * as CommandInProcess from "../../support/CommandInProcess.ts"
 import { LogLines } from "../../support/LogLines.ts"
 import { temporaryDirectory } from "../../support/ProcessSealog.ts"
 import { servedNode } from "../../support/ServedNode.ts"
-import { clientAt } from "../operations/Program.ts"
+import { clientAt } from "../procedures/Program.ts"
 
 const finding = expect.stringMatching(/would not survive a restart: .*; keep the node running/)
 

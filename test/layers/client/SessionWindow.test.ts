@@ -1,6 +1,6 @@
 /** SPEC §7: which sequence numbers may be in flight at the same time. */
 import { describe, expect, it } from "vitest"
-import type { SessionId, SessionSequence } from "../../../src/domain/log/Request.ts"
+import type { SessionId, SessionSequence } from "../../../src/domain/replication/log/Request.ts"
 import { openMax, SessionWindow } from "../../../src/layers/client/SessionWindow.ts"
 import { seededNumbers } from "../../support/SeededNumbers.ts"
 

@@ -9,18 +9,22 @@ import * as Logger from "effect/Logger"
 import * as References from "effect/References"
 import * as Scheduler from "effect/Scheduler"
 import * as TestClock from "effect/testing/TestClock"
-import { ConnectionLost } from "../../../src/domain/api/Errors.ts"
-import type * as KvFrame from "../../../src/domain/api/KvFrame.ts"
-import { LeaderLost, LeaderNotReady, SpaceLow } from "../../../src/domain/engine/Errors.ts"
 import type { Revision } from "../../../src/domain/Ids.ts"
-import * as KvResult from "../../../src/domain/kv/Result.ts"
 import * as Limits from "../../../src/domain/Limits.ts"
-import type { SessionId } from "../../../src/domain/log/Request.ts"
+import {
+  LeaderLost,
+  LeaderNotReady,
+  SpaceLow
+} from "../../../src/domain/replication/engine/Errors.ts"
+import type { SessionId } from "../../../src/domain/replication/log/Request.ts"
+import { ConnectionLost } from "../../../src/domain/server/api/Errors.ts"
+import type * as KvFrame from "../../../src/domain/server/api/KvFrame.ts"
+import * as KvResult from "../../../src/domain/store/kv/Result.ts"
 import {
   SequenceForgotten,
   SessionUnknown,
   TooManySessions
-} from "../../../src/domain/session/Errors.ts"
+} from "../../../src/domain/store/session/Errors.ts"
 import * as KeyWrites from "../../../src/layers/client/KeyWrites.ts"
 import * as RetrySchedule from "../../../src/layers/client/RetrySchedule.ts"
 import { seededNumbers } from "../../support/SeededNumbers.ts"

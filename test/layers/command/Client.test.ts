@@ -2,7 +2,7 @@
 import { join } from "node:path"
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
-import * as Target from "../../../src/domain/api/Target.ts"
+import * as Target from "../../../src/domain/server/api/Target.ts"
 import { DefaultTarget } from "../../../src/layers/command/Client.ts"
 import * as CommandInProcess from "../../support/CommandInProcess.ts"
 import * as Process from "../../support/ProcessSealog.ts"

@@ -5,7 +5,7 @@ import { join } from "node:path"
 import { gzipSync, zstdCompressSync } from "node:zlib"
 import { expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
-import * as RestartRisk from "../../../src/domain/telemetry/RestartRisk.ts"
+import * as RestartRisk from "../../../src/domain/base/telemetry/RestartRisk.ts"
 import { run } from "../../support/CommandInProcess.ts"
 import { assertRefused, temporaryDirectory } from "../../support/ProcessSealog.ts"
 

@@ -3,8 +3,8 @@ import { expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Latch from "effect/Latch"
 import * as TestClock from "effect/testing/TestClock"
+import { OutageReport } from "../../../src/layers/base/runtime/OutageRetry.ts"
 import * as Lock from "../../../src/layers/command/Lock.ts"
-import { OutageReport } from "../../../src/layers/runtime/OutageRetry.ts"
 
 it.effect(
   "a waiting `sealog lock` reports each outage of its node once, and nothing while the node answers",

@@ -1,6 +1,6 @@
 /** What a command says about members that do not answer. */
 import { expect, it } from "vitest"
-import * as Health from "../../../src/domain/api/Health.ts"
+import * as Health from "../../../src/domain/server/api/Health.ts"
 import * as QuorumDiagnosis from "../../../src/layers/command/QuorumDiagnosis.ts"
 
 /** `V` is a voter and `L` is a learner. Lower case means that the member does not answer. */

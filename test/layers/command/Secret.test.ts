@@ -3,7 +3,7 @@ import { readFileSync, statSync } from "node:fs"
 import { join } from "node:path"
 import { expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
-import * as JoinSecret from "../../../src/domain/peer/JoinSecret.ts"
+import * as JoinSecret from "../../../src/domain/replication/peer/JoinSecret.ts"
 import { succeed, temporaryDirectory } from "../../support/ProcessSealog.ts"
 
 it.live("`secret generate` writes a new secret each time, which only its owner can read", () =>

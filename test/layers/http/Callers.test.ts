@@ -7,9 +7,9 @@ import * as Stream from "effect/Stream"
 import type { Revision } from "../../../src/domain/Ids.ts"
 import * as LoopbackServer from "../../../src/layers/http/LoopbackServer.ts"
 import * as Tokens from "../../../src/layers/http/Tokens.ts"
-import { KvStore } from "../../../src/services/requests/KvStore.ts"
-import { Leases } from "../../../src/services/requests/Leases.ts"
-import { Watch } from "../../../src/services/requests/Watch.ts"
+import { KvStore } from "../../../src/services/store/KvStore.ts"
+import { Leases } from "../../../src/services/store/Leases.ts"
+import { Watch } from "../../../src/services/store/Watch.ts"
 import { servedGateway } from "../../support/ServedGateway.ts"
 
 const revision = 1 as Revision

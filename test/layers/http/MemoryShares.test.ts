@@ -11,9 +11,9 @@ import { mebibyte } from "../../../src/domain/Limits.ts"
 import * as KvHttpServer from "../../../src/layers/http/KvHttpServer.ts"
 import * as MemoryShares from "../../../src/layers/http/MemoryShares.ts"
 import * as Tokens from "../../../src/layers/http/Tokens.ts"
-import { KvStore } from "../../../src/services/requests/KvStore.ts"
-import { Leases } from "../../../src/services/requests/Leases.ts"
-import { Watch } from "../../../src/services/requests/Watch.ts"
+import { KvStore } from "../../../src/services/store/KvStore.ts"
+import { Leases } from "../../../src/services/store/Leases.ts"
+import { Watch } from "../../../src/services/store/Watch.ts"
 
 const [one, other] = ["a-token-of-one-program", "a-token-of-another-program"]
 const gets = `{"then":[${Array(4).fill('{"get":{"key":"a"}}')}]}`

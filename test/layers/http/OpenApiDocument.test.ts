@@ -5,9 +5,9 @@ import { expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import type * as OpenApi from "effect/http-api/OpenApi"
 import * as Layer from "effect/Layer"
-import { KvStore } from "../../../src/services/requests/KvStore.ts"
-import { Leases } from "../../../src/services/requests/Leases.ts"
-import { Watch } from "../../../src/services/requests/Watch.ts"
+import { KvStore } from "../../../src/services/store/KvStore.ts"
+import { Leases } from "../../../src/services/store/Leases.ts"
+import { Watch } from "../../../src/services/store/Watch.ts"
 import { servedGateway } from "../../support/ServedGateway.ts"
 
 const served = Effect.provide(servedGateway(), [

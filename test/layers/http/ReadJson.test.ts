@@ -7,7 +7,7 @@ import * as Layer from "effect/Layer"
 import * as Schema from "effect/Schema"
 import * as SchemaRepresentation from "effect/SchemaRepresentation"
 import * as SealogClient from "../../../src/layers/client/SealogClient.ts"
-import { ClusterAdmin } from "../../../src/services/administration/ClusterAdmin.ts"
+import { ClusterAdmin } from "../../../src/services/membership/ClusterAdmin.ts"
 import { type Ask, servedGateway } from "../../support/ServedGateway.ts"
 import { servedNode } from "../../support/ServedNode.ts"
 

@@ -1,6 +1,6 @@
 /** Whether the page shows an unfinished step as running or as stopped. */
 import { expect, it } from "vitest"
-import type { Finding } from "../../../src/domain/api/Health.ts"
+import type { Finding } from "../../../src/domain/server/api/Health.ts"
 import { idleMillisMax } from "../../../src/layers/http/EncryptionProgress.ts"
 import { RunningSteps } from "../../../src/layers/http/RunningSteps.ts"
 

@@ -7,7 +7,7 @@ import * as Layer from "effect/Layer"
 import * as References from "effect/References"
 import { Scanner } from "../../../scripts/processes/Scanner.ts"
 import * as TemporaryDirectory from "../../../scripts/processes/TemporaryDirectory.ts"
-import * as Level from "../../../src/domain/level/Level.ts"
+import * as Level from "../../../src/domain/membership/level/Level.ts"
 import {
   KekProvider,
   KekProviderNone,
@@ -19,13 +19,13 @@ import {
   NodeStatus,
   Sealog
 } from "../../../src/index.ts"
-import { MemoryDatabase } from "../../../src/layers/database-log/MemoryDatabase.ts"
-import * as SharedLogMemory from "../../../src/layers/database-log/SharedLogMemory.ts"
 import * as CsprngNode from "../../../src/layers/node/CsprngNode.ts"
 import * as MovableNode from "../../../src/layers/node/MovableNode.ts"
 import * as NodeParts from "../../../src/layers/node/NodeParts.ts"
 import * as NodeWithParts from "../../../src/layers/node/NodeWithParts.ts"
 import * as SharedNode from "../../../src/layers/node/SharedNode.ts"
+import { MemoryDatabase } from "../../../src/layers/replication/postgres/MemoryDatabase.ts"
+import * as SharedLogMemory from "../../../src/layers/replication/postgres/SharedLogMemory.ts"
 import { kek } from "../../support/MemoryNode.ts"
 import { put } from "../../support/NodeCalls.ts"
 

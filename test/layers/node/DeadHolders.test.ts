@@ -29,12 +29,12 @@ import {
   Sealog,
   SealogLocks
 } from "../../../src/index.ts"
-import { MemoryDatabase } from "../../../src/layers/database-log/MemoryDatabase.ts"
-import * as SharedLogMemory from "../../../src/layers/database-log/SharedLogMemory.ts"
-import * as SealogPersistedQueue from "../../../src/layers/effect-cluster/SealogPersistedQueue.ts"
+import * as SealogPersistedQueue from "../../../src/layers/library/effect-cluster/SealogPersistedQueue.ts"
 import * as MovableNode from "../../../src/layers/node/MovableNode.ts"
 import * as SharedNode from "../../../src/layers/node/SharedNode.ts"
-import { LogMove } from "../../../src/services/database-log/LogMove.ts"
+import { MemoryDatabase } from "../../../src/layers/replication/postgres/MemoryDatabase.ts"
+import * as SharedLogMemory from "../../../src/layers/replication/postgres/SharedLogMemory.ts"
+import { LogMove } from "../../../src/services/replication/LogMove.ts"
 import { inTime } from "../../support/FrontedCluster.ts"
 
 const nodeName = NodeName.make("n1")

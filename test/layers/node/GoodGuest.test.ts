@@ -10,7 +10,7 @@ import * as Scope from "effect/Scope"
 import * as Stream from "effect/Stream"
 import { keptPorts } from "../../../scripts/processes/KeptPort.ts"
 import * as TemporaryDirectory from "../../../scripts/processes/TemporaryDirectory.ts"
-import type { SessionId } from "../../../src/domain/log/Request.ts"
+import type { SessionId } from "../../../src/domain/replication/log/Request.ts"
 import {
   KekProviderFile,
   Kv,
@@ -26,9 +26,9 @@ import {
   Watch
 } from "../../../src/index.ts"
 import * as SealogClient from "../../../src/layers/client/SealogClient.ts"
-import { MemoryDatabase } from "../../../src/layers/database-log/MemoryDatabase.ts"
-import * as SharedLogMemory from "../../../src/layers/database-log/SharedLogMemory.ts"
 import * as SharedNode from "../../../src/layers/node/SharedNode.ts"
+import { MemoryDatabase } from "../../../src/layers/replication/postgres/MemoryDatabase.ts"
+import * as SharedLogMemory from "../../../src/layers/replication/postgres/SharedLogMemory.ts"
 import { KekProvider } from "../../../src/services/encryption/KekProvider.ts"
 import * as CounterMachine from "../../support/CounterMachine.ts"
 import * as Host from "../../support/Host.ts"

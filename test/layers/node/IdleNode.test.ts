@@ -17,7 +17,7 @@ import {
   NodeStatus,
   Sealog
 } from "../../../src/index.ts"
-import { RaftEngine } from "../../../src/services/engine/RaftEngine.ts"
+import { RaftEngine } from "../../../src/services/replication/RaftEngine.ts"
 import { kek } from "../../support/MemoryNode.ts"
 
 const key = Buffer.from("key")

@@ -10,8 +10,8 @@ import * as Schema from "effect/Schema"
 import * as Scope from "effect/Scope"
 import * as Stream from "effect/Stream"
 import type { Revision } from "../../../src/domain/Ids.ts"
-import * as Command from "../../../src/domain/kv/Command.ts"
-import { SessionId } from "../../../src/domain/log/Request.ts"
+import { SessionId } from "../../../src/domain/replication/log/Request.ts"
+import * as Command from "../../../src/domain/store/kv/Command.ts"
 import {
   ClusterAdmin,
   KvStore,
@@ -28,7 +28,7 @@ import {
   StateMachine,
   Watch
 } from "../../../src/index.ts"
-import { MemoryDatabase } from "../../../src/layers/database-log/MemoryDatabase.ts"
+import { MemoryDatabase } from "../../../src/layers/replication/postgres/MemoryDatabase.ts"
 import { SharedLogMemory, SharedNode } from "../../../src/shared.ts"
 import { add, layer as counter, sum } from "../../support/CounterMachine.ts"
 import { inTime, until } from "../../support/FrontedCluster.ts"

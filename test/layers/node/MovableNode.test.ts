@@ -18,14 +18,14 @@ import {
   runProcedure,
   Sealog
 } from "../../../src/index.ts"
-import { MemoryDatabase } from "../../../src/layers/database-log/MemoryDatabase.ts"
-import { newHead } from "../../../src/layers/database-log/Rules.ts"
-import * as SharedLogMemory from "../../../src/layers/database-log/SharedLogMemory.ts"
 import * as MovableNode from "../../../src/layers/node/MovableNode.ts"
 import * as SharedNode from "../../../src/layers/node/SharedNode.ts"
-import { LogMove } from "../../../src/services/database-log/LogMove.ts"
-import { moving, SharedLog } from "../../../src/services/database-log/SharedLog.ts"
-import { Watch } from "../../../src/services/requests/Watch.ts"
+import { MemoryDatabase } from "../../../src/layers/replication/postgres/MemoryDatabase.ts"
+import { newHead } from "../../../src/layers/replication/postgres/Rules.ts"
+import * as SharedLogMemory from "../../../src/layers/replication/postgres/SharedLogMemory.ts"
+import { LogMove } from "../../../src/services/replication/LogMove.ts"
+import { moving, SharedLog } from "../../../src/services/replication/SharedLog.ts"
+import { Watch } from "../../../src/services/store/Watch.ts"
 import { kek } from "../../support/MemoryNode.ts"
 import { cutOver, enableStorage, get, put } from "../../support/NodeCalls.ts"
 

@@ -4,12 +4,12 @@
  */
 import { describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
-import * as ProposalEnvelope from "../../../src/domain/log/ProposalEnvelope.ts"
+import * as ProposalEnvelope from "../../../src/domain/replication/log/ProposalEnvelope.ts"
 import { MemoryDisk } from "../../../src/layers/storage/MemoryDisk.ts"
-import { Boot } from "../../../src/services/admission/Boot.ts"
-import { RaftEngine } from "../../../src/services/engine/RaftEngine.ts"
-import { KvStore } from "../../../src/services/requests/KvStore.ts"
+import { Boot } from "../../../src/services/node/Boot.ts"
+import { RaftEngine } from "../../../src/services/replication/RaftEngine.ts"
 import { RaftLogStore } from "../../../src/services/storage/RaftLogStore.ts"
+import { KvStore } from "../../../src/services/store/KvStore.ts"
 import { memoryNode } from "../../support/MemoryNode.ts"
 import {
   cutOver,

@@ -14,7 +14,7 @@ import * as Result from "effect/Result"
 import * as Runtime from "effect/Runtime"
 import { onTestFinished } from "vitest"
 import type { GroupId, LogIndex } from "../../../src/domain/Ids.ts"
-import * as EntryRecord from "../../../src/domain/log/EntryRecord.ts"
+import * as EntryRecord from "../../../src/domain/replication/log/EntryRecord.ts"
 import {
   KvStore,
   MemoryDisk,

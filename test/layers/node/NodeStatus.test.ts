@@ -10,11 +10,11 @@ import * as Layer from "effect/Layer"
 import * as References from "effect/References"
 import * as Result from "effect/Result"
 import { onTestFinished } from "vitest"
-import * as Health from "../../../src/domain/api/Health.ts"
 import type { GroupId, LocalEpoch, LogIndex } from "../../../src/domain/Ids.ts"
 import { lmdbPageBytes } from "../../../src/domain/Limits.ts"
-import * as EntryRecord from "../../../src/domain/log/EntryRecord.ts"
-import * as LocalRecord from "../../../src/domain/log/LocalRecord.ts"
+import * as EntryRecord from "../../../src/domain/replication/log/EntryRecord.ts"
+import * as LocalRecord from "../../../src/domain/replication/log/LocalRecord.ts"
+import * as Health from "../../../src/domain/server/api/Health.ts"
 import {
   Cutover,
   EncryptionAdmin,

@@ -14,7 +14,7 @@ import {
   NodeName,
   Sealog
 } from "../../../src/index.ts"
-import { MemoryDatabase } from "../../../src/layers/database-log/MemoryDatabase.ts"
+import { MemoryDatabase } from "../../../src/layers/replication/postgres/MemoryDatabase.ts"
 import { MovableNode, SharedLogMemory, SharedNode } from "../../../src/shared.ts"
 import { inTime } from "../../support/FrontedCluster.ts"
 import { LogLines } from "../../support/LogLines.ts"

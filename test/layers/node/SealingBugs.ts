@@ -6,7 +6,7 @@ import { readFileSync } from "node:fs"
 import { join } from "node:path"
 
 export interface Bug {
-  /** A path from `src/layers/database-log`. */
+  /** A path from `src/layers/replication/postgres`. */
   readonly file: string
   /** Occurs exactly once in that file. */
   readonly text: string
@@ -97,7 +97,7 @@ export const all: Readonly<Record<string, Bug>> = {
       "moves to a database under `sealing: required` only after the cutover, and without its plaintext entries"
   },
   countsFreedEntryAsSealed: {
-    file: "../cleanup/AuditLive.ts",
+    file: "../../encryption/cleanup/AuditLive.ts",
     text: "stored.add(entry)",
     instead:
       "entry.index > state.applied.index ? stored.add(entry) : stored.sealedUnder(state.sidecar.active.raft)",
@@ -124,7 +124,7 @@ export const all: Readonly<Record<string, Bug>> = {
 }
 
 export const pathOf = (root: string, { file }: Bug): string =>
-  join(root, "src/layers/database-log", file)
+  join(root, "src/layers/replication/postgres", file)
 
 /** Returns the bug's file with the bug in it. Throws unless the text to replace occurs exactly once. */
 export function plantedIn(root: string, bug: Bug): string {

@@ -3,8 +3,8 @@ import { expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Logger from "effect/Logger"
-import { SpaceBudget } from "../../../src/domain/engine/SpaceBudget.ts"
 import { mebibyte } from "../../../src/domain/Limits.ts"
+import { SpaceBudget } from "../../../src/domain/replication/engine/SpaceBudget.ts"
 import {
   defaultSettings,
   KekProviderNone,

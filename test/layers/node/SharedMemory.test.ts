@@ -10,8 +10,8 @@ import * as TemporaryDirectory from "../../../scripts/processes/TemporaryDirecto
 import type { LogIndex, Term } from "../../../src/domain/Ids.ts"
 import { mebibyte } from "../../../src/domain/Limits.ts"
 import { Kv, NodeName } from "../../../src/index.ts"
-import { EntryCache } from "../../../src/layers/database-log/EntryCache.ts"
-import { SharedLog } from "../../../src/services/database-log/SharedLog.ts"
+import { EntryCache } from "../../../src/layers/replication/postgres/EntryCache.ts"
+import { SharedLog } from "../../../src/services/replication/SharedLog.ts"
 import {
   LogMove,
   MemoryDatabase,

@@ -12,8 +12,8 @@ import * as Stream from "effect/Stream"
 import { Scanner } from "../../../scripts/processes/Scanner.ts"
 import * as TemporaryDirectory from "../../../scripts/processes/TemporaryDirectory.ts"
 import type { GroupId } from "../../../src/domain/Ids.ts"
-import * as SnapshotPointerRecord from "../../../src/domain/log/SnapshotPointerRecord.ts"
-import * as Position from "../../../src/domain/raft/Position.ts"
+import * as SnapshotPointerRecord from "../../../src/domain/replication/log/SnapshotPointerRecord.ts"
+import * as Position from "../../../src/domain/replication/raft/Position.ts"
 import {
   auditReasons,
   EncryptionAdmin,
@@ -27,9 +27,9 @@ import {
   Sealog,
   StateMachine
 } from "../../../src/index.ts"
-import type { StoredLog } from "../../../src/layers/database-log/MemoryDatabase.ts"
 import { OwnNode } from "../../../src/layers/node/OwnNode.ts"
-import { LevelLimit } from "../../../src/services/administration/LevelLimit.ts"
+import type { StoredLog } from "../../../src/layers/replication/postgres/MemoryDatabase.ts"
+import { LevelLimit } from "../../../src/services/membership/LevelLimit.ts"
 import {
   LogMove,
   MemoryDatabase,

@@ -18,7 +18,7 @@ import {
 import * as DeadHolders from "../../../src/layers/node/DeadHolders.ts"
 import * as StartEncryption from "../../../src/layers/node/StartEncryption.ts"
 import { Keystore } from "../../../src/services/encryption/Keystore.ts"
-import { RaftEngine } from "../../../src/services/engine/RaftEngine.ts"
+import { RaftEngine } from "../../../src/services/replication/RaftEngine.ts"
 import { settled, start } from "../../support/Fibers.ts"
 import { elected, inTime } from "../../support/FrontedCluster.ts"
 import { kek } from "../../support/MemoryNode.ts"

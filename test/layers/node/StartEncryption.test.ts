@@ -26,13 +26,13 @@ import {
   runProcedure,
   Sealog
 } from "../../../src/index.ts"
-import { LevelLimit } from "../../../src/services/administration/LevelLimit.ts"
+import { LevelLimit } from "../../../src/services/membership/LevelLimit.ts"
 import { MemoryDatabase, MovableNode, SharedLogMemory, SharedNode } from "../../../src/shared.ts"
 import { inTime, until } from "../../support/FrontedCluster.ts"
 import { LogLines } from "../../support/LogLines.ts"
 import { kek } from "../../support/MemoryNode.ts"
 import { cutOver, enableStorage, orderRewrite } from "../../support/NodeCalls.ts"
-import { stopAt } from "../operations/Program.ts"
+import { stopAt } from "../procedures/Program.ts"
 
 const nodeName = NodeName.make("n1")
 const [name, value] = ["qzjxkvwp-name", "ytrmnbhg-value"]

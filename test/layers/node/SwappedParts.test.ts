@@ -27,7 +27,7 @@ import {
   runProcedure,
   Sealog
 } from "../../../src/index.ts"
-import { MemoryDatabase } from "../../../src/layers/database-log/MemoryDatabase.ts"
+import { MemoryDatabase } from "../../../src/layers/replication/postgres/MemoryDatabase.ts"
 import { SharedLogMemory, SharedNode } from "../../../src/shared.ts"
 import { kek } from "../../support/MemoryNode.ts"
 import { cutOver, enableStorage } from "../../support/NodeCalls.ts"

@@ -5,13 +5,13 @@ import * as Stream from "effect/Stream"
 import { ClusterOperations, encryptEverything, KvStore, runProcedure } from "../../../src/client.ts"
 import * as Endpoint from "../../../src/domain/Endpoint.ts"
 import { DrainTimedOut } from "../../../src/domain/encryption/Errors.ts"
-import { MembershipChangeInProgress } from "../../../src/domain/members/Errors.ts"
+import { MembershipChangeInProgress } from "../../../src/domain/membership/members/Errors.ts"
 import * as RpcClientSocket from "../../../src/layers/client/RpcClientSocket.ts"
-import * as KekProviderNone from "../../../src/layers/encryption/KekProviderNone.ts"
+import * as KekProviderNone from "../../../src/layers/encryption/keys/KekProviderNone.ts"
 import * as EncryptEverything from "../../../src/layers/procedures/EncryptEverything.ts"
 import { answering } from "../../support/Answering.ts"
 import { servedNode, servedNodeAt } from "../../support/ServedNode.ts"
-import { clientAt, nameOf, stopAt } from "../operations/Program.ts"
+import { clientAt, nameOf, stopAt } from "./Program.ts"
 
 const bytes = Buffer.from("written in plaintext")
 const put = Effect.flatMap(KvStore, (store) => store.put(bytes, bytes))

@@ -1,6 +1,6 @@
 /** SPEC §18: which findings of an audit are plaintext, and which only leave plaintext possible. */
 import { expect, it } from "vitest"
-import type { AuditedMember } from "../../../src/domain/api/AuditApi.ts"
+import type { AuditedMember } from "../../../src/domain/server/api/AuditApi.ts"
 import * as EncryptionAudit from "../../../src/layers/procedures/EncryptionAudit.ts"
 
 const none = { clearCount: 0, unreadableCount: 0 }

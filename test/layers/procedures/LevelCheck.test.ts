@@ -3,7 +3,7 @@
 import { describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Logger from "effect/Logger"
-import * as Level from "../../../src/domain/level/Level.ts"
+import * as Level from "../../../src/domain/membership/level/Level.ts"
 import * as EncryptEverything from "../../../src/layers/procedures/EncryptEverything.ts"
 import * as EncryptionChecks from "../../../src/layers/procedures/EncryptionChecks.ts"
 import * as LevelCheck from "../../../src/layers/procedures/LevelCheck.ts"
@@ -11,7 +11,7 @@ import type { Client } from "../../../src/layers/procedures/ProcedureClient.ts"
 import { answering } from "../../support/Answering.ts"
 import { inTime } from "../../support/FrontedCluster.ts"
 import { kek } from "../../support/MemoryNode.ts"
-import { stopAt } from "../operations/Program.ts"
+import { stopAt } from "./Program.ts"
 import { besideSlowDisk, upgradedCluster, withClient } from "./UpgradedCluster.ts"
 
 const older = { level: Level.automatic }

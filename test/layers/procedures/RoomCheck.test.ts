@@ -4,8 +4,8 @@ import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Logger from "effect/Logger"
-import { RequestDied } from "../../../src/domain/api/Errors.ts"
-import { ScrubHeldUp } from "../../../src/domain/scrub/Errors.ts"
+import { ScrubHeldUp } from "../../../src/domain/encryption/scrub/Errors.ts"
+import { RequestDied } from "../../../src/domain/server/api/Errors.ts"
 import {
   Cutover,
   EncryptionAdmin,

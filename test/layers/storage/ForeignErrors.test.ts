@@ -7,9 +7,9 @@ import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Result from "effect/Result"
 import * as TemporaryDirectory from "../../../scripts/processes/TemporaryDirectory.ts"
-import { adviceOnWrite } from "../../../src/domain/bytes/Errors.ts"
+import { adviceOnWrite } from "../../../src/domain/base/bytes/Errors.ts"
 import * as RpcClientSocket from "../../../src/layers/client/RpcClientSocket.ts"
-import * as SystemReason from "../../../src/layers/operations/SystemReason.ts"
+import * as SystemReason from "../../../src/layers/procedures/SystemReason.ts"
 import * as DataDirectoryLock from "../../../src/layers/storage/DataDirectoryLock.ts"
 
 const temporaryDirectory = TemporaryDirectory.make("foreign-errors")

@@ -20,11 +20,11 @@ import {
   Sealog,
   Watch
 } from "../../../src/index.ts"
+import * as ByteArguments from "../../../src/layers/base/calls/ByteArguments.ts"
 import { ClientTransport } from "../../../src/layers/client/ClientTransport.ts"
 import * as Endpoints from "../../../src/layers/client/Endpoints.ts"
 import * as KvStoreClient from "../../../src/layers/client/KvStoreClient.ts"
 import * as WatchClient from "../../../src/layers/client/WatchClient.ts"
-import * as ByteArguments from "../../../src/layers/decorators/ByteArguments.ts"
 import { kek } from "../../support/MemoryNode.ts"
 import { temporaryDirectory } from "../../support/ProcessSealog.ts"
 import { seededNumbers } from "../../support/SeededNumbers.ts"

@@ -14,9 +14,9 @@ import {
   type Revision,
   type Watch
 } from "../../../src/client.ts"
-import * as Kv from "../../../src/layers/program/Kv.ts"
-import * as KvModify from "../../../src/layers/program/KvModify.ts"
-import { KvOperation } from "../../../src/layers/program/KvParts.ts"
+import * as Kv from "../../../src/layers/library/values/Kv.ts"
+import * as KvModify from "../../../src/layers/library/values/KvModify.ts"
+import { KvOperation } from "../../../src/layers/library/values/KvParts.ts"
 import * as CommandInProcess from "../../support/CommandInProcess.ts"
 import type { Ask } from "../../support/ServedGateway.ts"
 import type { Bounds, Compare, Operation, Step, Txn } from "./Model.ts"

@@ -1,6 +1,6 @@
 /** Damages the stored rows of simulated disks, and remembers which damage is still there. */
-import type { StoredTable } from "../../../src/domain/names/StoredRows.ts"
-import { keyText } from "../../../src/domain/state/Changes.ts"
+import type { StoredTable } from "../../../src/domain/encryption/names/StoredRows.ts"
+import { keyText } from "../../../src/domain/storage/Changes.ts"
 import type { MemoryState } from "../../../src/layers/storage/MemoryDisk.ts"
 import type { SortedTable } from "../../../src/layers/storage/MemoryTables.ts"
 import type { World } from "../World.ts"

@@ -1,7 +1,7 @@
 /** Follows each version of each key from its put to its end, and checks the invariants of SPEC §28. */
 import * as Result from "effect/Result"
-import * as DeadlineIndex from "../../../src/domain/expiry/DeadlineIndex.ts"
-import * as Value from "../../../src/domain/kv/Value.ts"
+import * as DeadlineIndex from "../../../src/domain/store/expiry/DeadlineIndex.ts"
+import * as Value from "../../../src/domain/store/kv/Value.ts"
 import * as DeletedSecrets from "../../support/DeletedSecrets.ts"
 import { mark } from "../invariants/ChangesTold.ts"
 import { appliedIn, type SimulatedDisk } from "../SimulatedDisk.ts"

@@ -2,12 +2,12 @@
 import { type Edit, type PlantedFault, withoutProof } from "../operators/PlantedFaults.ts"
 
 const edit = (file: string, from: string, to: string): Edit => ({ file: `${file}.ts`, from, to })
-const store = "domain/apply/SealedValueStore"
+const store = "domain/replication/apply/SealedValueStore"
 
 export const all: Readonly<Record<string, PlantedFault>> = {
   leaderTrustsOwnClock: {
     edits: [
-      edit("layers/expiry/ClusterClock", "voters.length === 1 && voters[0] === self", "true")
+      edit("layers/store/expiry/ClusterClock", "voters.length === 1 && voters[0] === self", "true")
     ],
     violation: /^(early|deadline):/
   },
@@ -18,7 +18,7 @@ export const all: Readonly<Record<string, PlantedFault>> = {
   rewriteDropsDeadline: {
     edits: [
       edit(
-        "domain/snapshot/RowCopy",
+        "domain/replication/snapshot/RowCopy",
         "seal({ createRevision, expiresAt,",
         "seal({ createRevision,"
       ),
@@ -41,7 +41,7 @@ export const all: Readonly<Record<string, PlantedFault>> = {
   hidesOverdueKey: {
     edits: [
       edit(
-        "layers/requests/KvReads",
+        "layers/store/KvReads",
         "refusalOf(() => [key]) ??",
         "(refusalOf(() => [key]) && Uint8Array.of(4 /* NotFound */)) ??"
       )
@@ -49,7 +49,7 @@ export const all: Readonly<Record<string, PlantedFault>> = {
     violation: /^hidden:/
   },
   noOverdueCheck: {
-    edits: [edit("layers/expiry/KeyExpiryLive", "deadlines.keysMax > 0 &&", "false &&")],
+    edits: [edit("layers/store/expiry/KeyExpiryLive", "deadlines.keysMax > 0 &&", "false &&")],
     violation: /^overdue:/
   }
 }

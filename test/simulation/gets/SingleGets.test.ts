@@ -1,8 +1,8 @@
 /** SPEC §9, I10: a get on the short way is as linearizable as any other get. */
 import * as Effect from "effect/Effect"
 import { expect, it } from "vitest"
-import { KvStore } from "../../../src/services/requests/KvStore.ts"
-import { RequestCaller } from "../../../src/services/rpc/RequestCaller.ts"
+import { RequestCaller } from "../../../src/services/server/RequestCaller.ts"
+import { KvStore } from "../../../src/services/store/KvStore.ts"
 import { swap } from "../../support/SwappedLayers.ts"
 import { swapped } from "../PlantedServices.ts"
 import { simulate } from "./SingleGets.ts"

@@ -6,10 +6,10 @@
  * appear in that revision's changes, whichever client wrote it.
  */
 import * as Result from "effect/Result"
-import * as Value from "../../../src/domain/kv/Value.ts"
-import type { Changes } from "../../../src/domain/state/Changes.ts"
-import type { ChangeSet } from "../../../src/domain/watch/Change.ts"
-import * as HistoryRecord from "../../../src/domain/watch/HistoryRecord.ts"
+import type { Changes } from "../../../src/domain/storage/Changes.ts"
+import * as Value from "../../../src/domain/store/kv/Value.ts"
+import type { ChangeSet } from "../../../src/domain/store/watch/Change.ts"
+import * as HistoryRecord from "../../../src/domain/store/watch/HistoryRecord.ts"
 import type { Findings } from "../Findings.ts"
 
 /** The prefix of keys whose revisions are taken from the history instead of from the clients' answers. */

@@ -2,7 +2,7 @@
  * I4 of SPEC §19: an entry is durable on a quorum at the moment it is committed, and therefore when it is
  * acknowledged. Checked when a leader's commit index advances, and when a client gets its answer.
  */
-import type { Membership } from "../../../src/domain/raft/Membership.ts"
+import type { Membership } from "../../../src/domain/replication/raft/Membership.ts"
 import type { Findings } from "../Findings.ts"
 
 export interface Claim {

@@ -2,7 +2,7 @@
  * A writer's epoch under a Raft DEK belongs to one opening (SPEC §6). Otherwise an old copy or a clone of a
  * disk would go unnoticed. Checked on every state commit, across all nodes and openings.
  */
-import type { Changes } from "../../../src/domain/state/Changes.ts"
+import type { Changes } from "../../../src/domain/storage/Changes.ts"
 import type { Findings } from "../Findings.ts"
 
 const rowPrefix = 0x02

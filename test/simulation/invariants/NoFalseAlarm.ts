@@ -3,7 +3,7 @@
  * of a rollback. An alarm is reported at the end of a run, so that it never hides the violation that caused
  * it.
  */
-import { DamageMark } from "../../../src/services/integrity/DamageMark.ts"
+import { DamageMark } from "../../../src/services/replication/DamageMark.ts"
 import { type Swap, seen } from "../../support/SwappedLayers.ts"
 import type { Findings } from "../Findings.ts"
 import type { SimulatedDisk } from "../SimulatedDisk.ts"

@@ -4,8 +4,8 @@
  */
 import { describe, expect, it } from "vitest"
 import type { Revision } from "../../../src/domain/Ids.ts"
-import * as Value from "../../../src/domain/kv/Value.ts"
-import { Changes, keyText } from "../../../src/domain/state/Changes.ts"
+import { Changes, keyText } from "../../../src/domain/storage/Changes.ts"
+import * as Value from "../../../src/domain/store/kv/Value.ts"
 import { ChangesTold } from "./ChangesTold.ts"
 import { LeasesKept } from "./LeasesKept.ts"
 import { OneHolder } from "./OneHolder.ts"

@@ -3,8 +3,8 @@
  * request is answered as its entry is applied, so the answers show the order of the log.
  */
 import * as Result from "effect/Result"
-import { GroupCommit } from "../../../src/domain/engine/GroupCommit.ts"
-import type { AdmittedRequest, Answered } from "../../../src/layers/requests/ProposalIntake.ts"
+import { GroupCommit } from "../../../src/domain/replication/engine/GroupCommit.ts"
+import type { AdmittedRequest, Answered } from "../../../src/layers/store/ProposalIntake.ts"
 import type { Findings } from "../Findings.ts"
 import { patched } from "../PlantedServices.ts"
 

@@ -1,9 +1,9 @@
 /** SPEC §22: a lock's waiter needs no history, and still loses no wake-up. */
 import { describe, expect, it } from "vitest"
-import { ChangeFeed } from "../../../src/domain/watch/ChangeFeed.ts"
-import type { FedChanges } from "../../../src/domain/watch/FedChanges.ts"
-import { WatcherIndex } from "../../../src/domain/watch/WatcherIndex.ts"
-import { Watch } from "../../../src/services/requests/Watch.ts"
+import { ChangeFeed } from "../../../src/domain/store/watch/ChangeFeed.ts"
+import type { FedChanges } from "../../../src/domain/store/watch/FedChanges.ts"
+import { WatcherIndex } from "../../../src/domain/store/watch/WatcherIndex.ts"
+import { Watch } from "../../../src/services/store/Watch.ts"
 import { swap } from "../../support/SwappedLayers.ts"
 import type { Planted } from "../Planted.ts"
 import { type Method, patched, swapped } from "../PlantedServices.ts"

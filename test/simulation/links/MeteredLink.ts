@@ -1,7 +1,7 @@
 /** One direction of a simulated link with a rate, behind the shipped send queue. */
-import * as PeerMessages from "../../../src/domain/peer/PeerMessages.ts"
-import { SendQueue, type SendQueueLimits } from "../../../src/domain/peer/SendQueue.ts"
-import type { Message } from "../../../src/domain/raft/Message.ts"
+import * as PeerMessages from "../../../src/domain/replication/peer/PeerMessages.ts"
+import { SendQueue, type SendQueueLimits } from "../../../src/domain/replication/peer/SendQueue.ts"
+import type { Message } from "../../../src/domain/replication/raft/Message.ts"
 import type { Sim } from "../Sim.ts"
 
 export interface LinkLimits extends SendQueueLimits {

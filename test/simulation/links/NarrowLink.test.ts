@@ -1,8 +1,8 @@
 /** SPEC §9: a member catches up whenever its link is faster than the writes. */
 import { describe, expect, it } from "vitest"
 import { linkBytesPerMilliMin, mebibyte } from "../../../src/domain/Limits.ts"
-import { Progress } from "../../../src/domain/raft/Progress.ts"
-import * as Raft from "../../../src/domain/raft/Raft.ts"
+import { Progress } from "../../../src/domain/replication/raft/Progress.ts"
+import * as Raft from "../../../src/domain/replication/raft/Raft.ts"
 import * as Planted from "../Planted.ts"
 import { patched } from "../PlantedServices.ts"
 import { type Round, simulate } from "./NarrowLink.ts"

@@ -2,7 +2,7 @@
 import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
-import type * as Operations from "../../../src/domain/api/Operations.ts"
+import type * as Operations from "../../../src/domain/server/api/Operations.ts"
 import { isDefinite, tagOf } from "../ClusterCalls.ts"
 import type { Observer, Request } from "../SimulatedRpc.ts"
 import type { World } from "../World.ts"

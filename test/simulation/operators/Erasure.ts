@@ -3,11 +3,11 @@
  * second operator and the random faults of the run continue meanwhile.
  */
 import * as Effect from "effect/Effect"
-import { ScrubNotDone } from "../../../src/domain/scrub/Errors.ts"
-import * as Compact from "../../../src/layers/operations/Compact.ts"
-import * as Purge from "../../../src/layers/operations/Purge.ts"
+import { ScrubNotDone } from "../../../src/domain/encryption/scrub/Errors.ts"
+import * as Compact from "../../../src/layers/procedures/Compact.ts"
 import * as Procedure from "../../../src/layers/procedures/Procedure.ts"
 import { type Client, untilKnown } from "../../../src/layers/procedures/ProcedureClient.ts"
+import * as Purge from "../../../src/layers/procedures/Purge.ts"
 import type { MemoryState } from "../../../src/layers/storage/MemoryDisk.ts"
 import * as DeletedSecrets from "../../support/DeletedSecrets.ts"
 import { KekHolder } from "../../support/KekHolder.ts"

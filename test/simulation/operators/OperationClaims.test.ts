@@ -1,6 +1,6 @@
 /** The simulated operators leave no administrative operation unchecked (SPEC §19). */
 import { expect, it } from "vitest"
-import * as Operations from "../../../src/domain/api/Operations.ts"
+import * as Operations from "../../../src/domain/server/api/Operations.ts"
 import { claims } from "./OperationClaims.ts"
 
 it("the simulator checks the result of every administrative operation that changes something", () => {

@@ -2,10 +2,11 @@
  * What the success of each administrative operation claims, in terms of the disks. This file's test fails
  * if an operation that changes something has no row here.
  */
-import type * as Operations from "../../../src/domain/api/Operations.ts"
-import * as Access from "../../../src/domain/grants/Access.ts"
-import * as Level from "../../../src/domain/level/Level.ts"
-import * as Invitation from "../../../src/domain/peer/Invitation.ts"
+
+import * as Access from "../../../src/domain/membership/grants/Access.ts"
+import * as Level from "../../../src/domain/membership/level/Level.ts"
+import * as Invitation from "../../../src/domain/replication/peer/Invitation.ts"
+import type * as Operations from "../../../src/domain/server/api/Operations.ts"
 import { hasPlaintext, type SimulatedDisk } from "../SimulatedDisk.ts"
 import type { World } from "../World.ts"
 import {

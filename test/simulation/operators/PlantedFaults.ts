@@ -20,14 +20,16 @@ export interface PlantedFault {
 
 export const all: Readonly<Record<string, PlantedFault>> = {
   kekCheckedInMemory: {
-    edits: [{ file: "layers/encryption/KeystoreLive.ts", from: "proveFromSource:", to: "unused:" }],
+    edits: [
+      { file: "layers/encryption/keys/KeystoreLive.ts", from: "proveFromSource:", to: "unused:" }
+    ],
     violation: /^restart: .* removes the KEK/,
     seed: 52
   },
   levelRisesUnreported: {
     edits: [
       {
-        file: "layers/administration/LevelUpgrade.ts",
+        file: "layers/membership/LevelUpgrade.ts",
         from: "{ nodes, level: applied.members.level }",
         to: "{ nodes }"
       }
@@ -36,26 +38,26 @@ export const all: Readonly<Record<string, PlantedFault>> = {
     seed: Directed.seedOf("upgradeStopsHalfway")
   },
   removalNotResumed: {
-    edits: [{ file: "layers/encryption/SlotChange.ts", from: "exposure.isPresent()", to: "false" }],
+    edits: [
+      { file: "layers/encryption/keys/SlotChange.ts", from: "exposure.isPresent()", to: "false" }
+    ],
     violation: /^unfinished: a removed KEK/,
     seed: 142
   },
   fingerprintGoesBack: {
-    edits: [
-      { file: "layers/administration/AccessAdminLive.ts", from: "keyId: storage", to: "keyId" }
-    ],
+    edits: [{ file: "layers/membership/AccessAdminLive.ts", from: "keyId: storage", to: "keyId" }],
     violation: /^fingerprint/,
     seed: Directed.seedOf("lateRenewal")
   },
   connectedMemberReplaced: {
-    edits: [{ file: "layers/operations/ReplaceMember.ts", from: ", absentId: member.id", to: "" }],
+    edits: [{ file: "layers/procedures/ReplaceMember.ts", from: ", absentId: member.id", to: "" }],
     violation: /was replaced, although/,
     seed: Directed.seedOf("replaceBehindCut")
   },
   learnerNotResumed: {
     edits: [
       {
-        file: "layers/administration/MemberAddition.ts",
+        file: "layers/membership/MemberAddition.ts",
         from: "if (mayHaveWork())",
         to: "if (false)"
       }
@@ -65,7 +67,11 @@ export const all: Readonly<Record<string, PlantedFault>> = {
   },
   wantedLearnerPromoted: {
     edits: [
-      { file: "domain/members/Administration.ts", from: "newcomer.learner !== true &&", to: "" }
+      {
+        file: "domain/membership/members/Administration.ts",
+        from: "newcomer.learner !== true &&",
+        to: ""
+      }
     ],
     violation: /was to stay a learner/,
     seed: 323
@@ -73,7 +79,7 @@ export const all: Readonly<Record<string, PlantedFault>> = {
   removalWithoutProbe: {
     edits: [
       {
-        file: "layers/administration/MemberRemoval.ts",
+        file: "layers/membership/MemberRemoval.ts",
         from: "engine.answersFromNow()",
         to: "facts().isReachable"
       }
@@ -84,7 +90,7 @@ export const all: Readonly<Record<string, PlantedFault>> = {
   compromisedKeysNotMarked: {
     edits: [
       {
-        file: "layers/administration/MemberRemoval.ts",
+        file: "layers/membership/MemberRemoval.ts",
         from: "isExposed: true",
         to: "isExposed: false"
       }
@@ -95,7 +101,7 @@ export const all: Readonly<Record<string, PlantedFault>> = {
   statusHidesEncryption: {
     edits: [
       {
-        file: "domain/engine/Unfinished.ts",
+        file: "domain/replication/engine/Unfinished.ts",
         from: "...(encryption.length > 0 ? encryption : rewriteOf(facts)),",
         to: ""
       }
@@ -106,7 +112,7 @@ export const all: Readonly<Record<string, PlantedFault>> = {
   scrubWithoutCatchUp: {
     edits: [
       {
-        file: "layers/cleanup/ScrubLive.ts",
+        file: "layers/encryption/cleanup/ScrubLive.ts",
         from: "yield* catchUp.before",
         to: ""
       }
@@ -117,12 +123,12 @@ export const all: Readonly<Record<string, PlantedFault>> = {
 }
 
 const inRowCopy = (from: string, to: string): Edit => ({
-  file: "domain/snapshot/RowCopy.ts",
+  file: "domain/replication/snapshot/RowCopy.ts",
   from,
   to
 })
 const inRetirement = (from: string, to: string): Edit => ({
-  file: "layers/front/KeyRetirementFront.ts",
+  file: "layers/server/forwarding/KeyRetirementFront.ts",
   from,
   to
 })
@@ -172,7 +178,7 @@ export const ofPurge: Readonly<Record<string, PlantedFault>> = {
   purgeKeepsSmallResults: {
     edits: [
       {
-        file: "domain/session/SessionWrites.ts",
+        file: "domain/store/session/SessionWrites.ts",
         from: "else if (cached.hasGathered)",
         to: "else if (false)"
       }
@@ -183,7 +189,7 @@ export const ofPurge: Readonly<Record<string, PlantedFault>> = {
   purgeKeepsFloor: {
     edits: [
       {
-        file: "domain/session/SessionWrites.ts",
+        file: "domain/store/session/SessionWrites.ts",
         from: "floor: sequence,",
         to: "floor: session.floor,"
       }
@@ -194,7 +200,7 @@ export const ofPurge: Readonly<Record<string, PlantedFault>> = {
   purgeKeepsNewestRevision: {
     edits: [
       {
-        file: "domain/watch/History.ts",
+        file: "domain/store/watch/History.ts",
         from: "if (revision > through)",
         to: "if (revision >= through)"
       }
@@ -203,14 +209,20 @@ export const ofPurge: Readonly<Record<string, PlantedFault>> = {
     seed: 1_000_000
   },
   purgeKeepsLogTail: {
-    edits: [{ file: "domain/apply/PurgeSteps.ts", from: "endedIndex: index", to: "endedIndex: 1" }],
+    edits: [
+      {
+        file: "domain/replication/apply/PurgeSteps.ts",
+        from: "endedIndex: index",
+        to: "endedIndex: 1"
+      }
+    ],
     violation: /^erasure: .* holds /,
     seed: 1_000_100
   },
   purgeSkipsLearner: {
     edits: [
       {
-        file: "layers/front/ClusterScrubLive.ts",
+        file: "layers/server/forwarding/ClusterScrubLive.ts",
         from: "surveyOf(cluster.members)",
         to: 'surveyOf(() => cluster.members().filter(({ role }) => role === "voter"))'
       }
@@ -219,7 +231,9 @@ export const ofPurge: Readonly<Record<string, PlantedFault>> = {
     seed: 1_000_050
   },
   statusHidesPurge: {
-    edits: [{ file: "domain/engine/Unfinished.ts", from: "...purgeOf(facts)", to: "...[]" }],
+    edits: [
+      { file: "domain/replication/engine/Unfinished.ts", from: "...purgeOf(facts)", to: "...[]" }
+    ],
     violation: /^status: it hides/,
     seed: 1_000_000
   }

@@ -1,7 +1,7 @@
 /** A fleet on one access file keeps its guarantees through each fault, and every check can fail. */
 import { describe, expect, it } from "vitest"
-import { NotLeader } from "../../../src/domain/engine/Errors.ts"
-import type { KeyedValue } from "../../../src/domain/machine/ValueStore.ts"
+import { NotLeader } from "../../../src/domain/replication/engine/Errors.ts"
+import type { KeyedValue } from "../../../src/domain/store/machine/ValueStore.ts"
 import { defaults } from "../../../src/layers/node/NodeConfigLive.ts"
 import { Findings } from "../Findings.ts"
 import { Sim } from "../Sim.ts"

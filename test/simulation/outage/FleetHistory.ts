@@ -4,8 +4,8 @@
  *
  * A violation does not end the run, because one fault of a node often violates several checks.
  */
-import * as FailureMeaning from "../../../src/domain/api/FailureMeaning.ts"
-import type { KeyedValue } from "../../../src/domain/machine/ValueStore.ts"
+import * as FailureMeaning from "../../../src/domain/server/api/FailureMeaning.ts"
+import type { KeyedValue } from "../../../src/domain/store/machine/ValueStore.ts"
 import type { World } from "../World.ts"
 
 /** The simulator's README describes each check. */

@@ -1,5 +1,5 @@
 /** What a seed switches on in the story, and the cluster that it founds for that. */
-import * as Level from "../../../src/domain/level/Level.ts"
+import * as Level from "../../../src/domain/membership/level/Level.ts"
 import type { NodeSettings } from "../../../src/services/node/NodeConfig.ts"
 import { seededNumbers } from "../../support/SeededNumbers.ts"
 import * as Stories from "../damage/Stories.ts"

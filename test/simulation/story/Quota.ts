@@ -1,8 +1,8 @@
 /** A client that fills the store up to its quota, and later deletes what it wrote (SPEC §8). */
 import * as Effect from "effect/Effect"
-import type { SessionId } from "../../../src/domain/log/Request.ts"
-import * as Kv from "../../../src/layers/program/Kv.ts"
-import type { KvStore } from "../../../src/services/requests/KvStore.ts"
+import type { SessionId } from "../../../src/domain/replication/log/Request.ts"
+import * as Kv from "../../../src/layers/library/values/Kv.ts"
+import type { KvStore } from "../../../src/services/store/KvStore.ts"
 import type { Scene } from "../damage/Scene.ts"
 import type { Damage } from "../damage/StateFaults.ts"
 import type { Observer } from "../SimulatedRpc.ts"

@@ -1,9 +1,9 @@
 /** The features keep their guarantees when they run together (SPEC §19). */
 import * as Effect from "effect/Effect"
 import { afterAll, expect, it } from "vitest"
-import { SessionId } from "../../../src/domain/log/Request.ts"
-import type { StoredTable } from "../../../src/domain/names/StoredRows.ts"
-import { gatheredKey, sessionKey } from "../../../src/domain/session/SessionRecord.ts"
+import type { StoredTable } from "../../../src/domain/encryption/names/StoredRows.ts"
+import { SessionId } from "../../../src/domain/replication/log/Request.ts"
+import { gatheredKey, sessionKey } from "../../../src/domain/store/session/SessionRecord.ts"
 import * as Plan from "./Plan.ts"
 import * as Quota from "./Quota.ts"
 import { missingOf } from "./StoryCampaign.ts"

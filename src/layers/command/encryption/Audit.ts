@@ -5,8 +5,8 @@
  * `test/e2e/Audit.test.ts`, `test/layers/command/encryption/AuditTable.test.ts`.
  */
 import * as Effect from "effect/Effect"
-import type { AuditedMember, ClusterAudit } from "../../../domain/api/AuditApi.ts"
-import * as MemberAudit from "../../../domain/audit/MemberAudit.ts"
+import * as MemberAudit from "../../../domain/encryption/audit/MemberAudit.ts"
+import type { AuditedMember, ClusterAudit } from "../../../domain/server/api/AuditApi.ts"
 import type * as RpcClientSocket from "../../client/RpcClientSocket.ts"
 import * as EncryptionAudit from "../../procedures/EncryptionAudit.ts"
 import * as Client from "../Client.ts"

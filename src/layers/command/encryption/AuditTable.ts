@@ -5,10 +5,11 @@
  * findings follow the table. The output never omits a finding.
  * Proof: `test/layers/command/encryption/AuditTable.test.ts`.
  */
-import type { ClusterAudit } from "../../../domain/api/AuditApi.ts"
-import type * as FileHistory from "../../../domain/audit/FileHistory.ts"
-import type * as MemberAudit from "../../../domain/audit/MemberAudit.ts"
-import type { SealCount } from "../../../domain/audit/SealCount.ts"
+
+import type * as FileHistory from "../../../domain/encryption/audit/FileHistory.ts"
+import type * as MemberAudit from "../../../domain/encryption/audit/MemberAudit.ts"
+import type { SealCount } from "../../../domain/encryption/audit/SealCount.ts"
+import type { ClusterAudit } from "../../../domain/server/api/AuditApi.ts"
 import * as EncryptionAudit from "../../procedures/EncryptionAudit.ts"
 import * as Output from "../Output.ts"
 

@@ -7,7 +7,7 @@
  * Proof: `test/layers/command/encryption/Phases.test.ts`, `test/e2e/Admin.test.ts`,
  * `test/e2e/CapabilityGate.test.ts`.
  */
-import { sentenceOf } from "../../../domain/capability/Reason.ts"
+import { sentenceOf } from "../../../domain/encryption/capability/Reason.ts"
 import { type Outcomes, refusalOf } from "../../procedures/EncryptEverything.ts"
 import * as KeyChangeNote from "../KeyChangeNote.ts"
 import * as Output from "../Output.ts"

@@ -44,7 +44,7 @@ const verify = Command.make(
     if ((directory === undefined) === (file === undefined)) return yield* new NothingToOpen()
     if (file === undefined && fingerprint !== undefined) return yield* new FingerprintNeedsFile()
     const { ofDirectory, ofFile } = yield* Effect.promise(
-      () => import("../../operations/RecoveryDrill.ts")
+      () => import("../../node/restore/RecoveryDrill.ts")
     )
     const result =
       directory === undefined

@@ -7,7 +7,7 @@
 
 import * as Command from "effect/cli/Command"
 import * as Effect from "effect/Effect"
-import type { RewriteStatus } from "../../../domain/api/AdminApi.ts"
+import type { RewriteStatus } from "../../../domain/server/api/AdminApi.ts"
 import type * as RpcClientSocket from "../../client/RpcClientSocket.ts"
 import type { Report } from "../../procedures/Procedure.ts"
 import * as Rewrite from "../../procedures/Rewrite.ts"

@@ -6,10 +6,10 @@
  */
 import * as Command from "effect/cli/Command"
 import * as Effect from "effect/Effect"
-import * as RotateDataKeys from "../../operations/RotateDataKeys.ts"
 import type { Report } from "../../procedures/Procedure.ts"
 import type { Client } from "../../procedures/ProcedureClient.ts"
 import type { Progress as CopyProgress } from "../../procedures/Rewrite.ts"
+import * as RotateDataKeys from "../../procedures/RotateDataKeys.ts"
 import * as CommandClient from "../Client.ts"
 import * as Confirmation from "../Confirmation.ts"
 import * as Output from "../Output.ts"

@@ -3,8 +3,8 @@
  *
  * Proof: `test/layers/command/encryption/SlotTables.test.ts`.
  */
-import type { SurveyedNode } from "../../../domain/api/AdminApi.ts"
-import { newestOf, waitsFor } from "../../operations/ChangeKek.ts"
+import type { SurveyedNode } from "../../../domain/server/api/AdminApi.ts"
+import { newestOf, waitsFor } from "../../procedures/ChangeKek.ts"
 import * as Output from "../Output.ts"
 
 export const jsonOf = (nodes: ReadonlyArray<SurveyedNode>) => {

@@ -3,9 +3,14 @@
  *
  * A node that did not answer is still listed. Proof: `test/layers/command/encryption/Tables.test.ts`.
  */
-import type { EncryptionStatus, RewriteStatus, SurveyedNode } from "../../../domain/api/AdminApi.ts"
-import * as CutoverTimings from "../../../domain/cutover/CutoverTimings.ts"
-import * as ChangeKek from "../../operations/ChangeKek.ts"
+
+import * as CutoverTimings from "../../../domain/encryption/cutover/CutoverTimings.ts"
+import type {
+  EncryptionStatus,
+  RewriteStatus,
+  SurveyedNode
+} from "../../../domain/server/api/AdminApi.ts"
+import * as ChangeKek from "../../procedures/ChangeKek.ts"
 import * as Output from "../Output.ts"
 import * as SlotTables from "./SlotTables.ts"
 

@@ -12,10 +12,10 @@ import * as Result from "effect/Result"
 import type * as Scope from "effect/Scope"
 import type * as Stdio from "effect/Stdio"
 import * as Stream from "effect/Stream"
-import type { Counts, KeyDifference } from "../../../domain/snapshot/KeyDifference.ts"
-import { KvStore } from "../../../services/requests/KvStore.ts"
-import type * as KvRestore from "../../operations/KvRestore.ts"
-import * as SnapshotReading from "../../operations/SnapshotReading.ts"
+import type { Counts, KeyDifference } from "../../../domain/replication/snapshot/KeyDifference.ts"
+import { KvStore } from "../../../services/store/KvStore.ts"
+import type * as KvRestore from "../../node/restore/KvRestore.ts"
+import * as SnapshotReading from "../../node/restore/SnapshotReading.ts"
 import type * as Procedure from "../../procedures/Procedure.ts"
 import * as Client from "../Client.ts"
 import { AnswerIsNo } from "../Failure.ts"
@@ -62,7 +62,7 @@ export const command = Command.make(
         : { ...(yield* Range.boundsOf(options)), all }
     const kek = yield* KekSource.layerOf(options)
     const input = yield* RedirectedInput.repeatable(file, yield* SnapshotReading.opened(file))
-    const { make } = yield* Effect.promise(() => import("../../operations/KvRestore.ts"))
+    const { make } = yield* Effect.promise(() => import("../../node/restore/KvRestore.ts"))
     const store = yield* Client.service(options, KvStore)
     yield* GcTuning.keepYoungSmall
     const printer = yield* makePrinter

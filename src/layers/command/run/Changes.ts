@@ -9,9 +9,9 @@ import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import * as Latch from "effect/Latch"
 import * as Option from "effect/Option"
-import * as FailureMeaning from "../../../domain/api/FailureMeaning.ts"
 import * as Backoff from "../../../domain/Backoff.ts"
-import * as MonotonicClock from "../../runtime/MonotonicClock.ts"
+import * as FailureMeaning from "../../../domain/server/api/FailureMeaning.ts"
+import * as MonotonicClock from "../../base/runtime/MonotonicClock.ts"
 
 export interface Failure {
   readonly _tag: string

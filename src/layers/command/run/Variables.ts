@@ -6,7 +6,7 @@
 import { isUtf8 } from "node:buffer"
 import * as Data from "effect/Data"
 import * as Result from "effect/Result"
-import * as WholePrefix from "../../operations/WholePrefix.ts"
+import * as WholePrefix from "../../library/values/WholePrefix.ts"
 import * as Output from "../Output.ts"
 import * as CodeVariables from "./CodeVariables.ts"
 

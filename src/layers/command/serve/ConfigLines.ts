@@ -5,7 +5,7 @@
  * starts. Proof: `test/layers/command/serve/ConfigFile.test.ts`.
  */
 import { existsSync, statSync } from "node:fs"
-import * as EnvFile from "../../../domain/bytes/EnvFile.ts"
+import * as EnvFile from "../../../domain/base/bytes/EnvFile.ts"
 import * as KekSource from "../KekSource.ts"
 import * as UnknownSettings from "./UnknownSettings.ts"
 

@@ -14,7 +14,7 @@ import { getHeapSpaceStatistics, getHeapStatistics, setFlagsFromString } from "n
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
 import * as Limits from "../../../domain/Limits.ts"
-import * as Periodic from "../../runtime/Periodic.ts"
+import * as Periodic from "../../base/runtime/Periodic.ts"
 
 /** The heap counts as small while its used size, including garbage, is below this limit. */
 const smallBytesMax = 512 * Limits.mebibyte

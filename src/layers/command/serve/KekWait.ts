@@ -10,7 +10,7 @@ import * as Layer from "effect/Layer"
 import * as Result from "effect/Result"
 import * as Backoff from "../../../domain/Backoff.ts"
 import { KekProvider } from "../../../services/encryption/KekProvider.ts"
-import * as UrgentWarning from "../../runtime/UrgentWarning.ts"
+import * as UrgentWarning from "../../base/runtime/UrgentWarning.ts"
 
 const pauses = { min: 1_000, max: 8_000 }
 /** No pause begins after this time. The node then exits with a code that makes systemd restart it. */

@@ -5,10 +5,10 @@
  */
 import { createServer } from "node:net"
 import * as Effect from "effect/Effect"
-import { ListenFailure } from "../../../domain/api/Errors.ts"
 import * as Endpoint from "../../../domain/Endpoint.ts"
 import * as ErrorCode from "../../../domain/ErrorCode.ts"
-import * as ListenWait from "../../socket/ListenWait.ts"
+import { ListenFailure } from "../../../domain/server/api/Errors.ts"
+import * as ListenWait from "../../base/socket/ListenWait.ts"
 
 /**
  * Binds the client address for a moment, so that a mistyped one fails before a takeover needs it. An address

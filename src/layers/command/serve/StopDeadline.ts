@@ -6,8 +6,8 @@
  */
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
-import * as SecretFile from "../../encryption/SecretFile.ts"
-import * as UrgentWarning from "../../runtime/UrgentWarning.ts"
+import * as UrgentWarning from "../../base/runtime/UrgentWarning.ts"
+import * as SecretFile from "../../encryption/keys/SecretFile.ts"
 import * as LogFlush from "../LogFlush.ts"
 import * as Output from "../Output.ts"
 

@@ -9,7 +9,7 @@
 import { join } from "node:path"
 import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
-import * as PathAccess from "../../runtime/PathAccess.ts"
+import * as PathAccess from "../../base/runtime/PathAccess.ts"
 import * as Flags from "../Flags.ts"
 import { CommandProcess } from "../Process.ts"
 

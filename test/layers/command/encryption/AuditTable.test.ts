@@ -1,9 +1,9 @@
 /** SPEC §18: whatever is left is told to people, each thing once, and who did not answer. */
 import { describe, expect, it } from "vitest"
-import type { AuditedMember, ClusterAudit } from "../../../../src/domain/api/AuditApi.ts"
-import * as FileHistory from "../../../../src/domain/audit/FileHistory.ts"
-import type { MemberAudit } from "../../../../src/domain/audit/MemberAudit.ts"
+import * as FileHistory from "../../../../src/domain/encryption/audit/FileHistory.ts"
+import type { MemberAudit } from "../../../../src/domain/encryption/audit/MemberAudit.ts"
 import type { KeyId, LogIndex } from "../../../../src/domain/Ids.ts"
+import type { AuditedMember, ClusterAudit } from "../../../../src/domain/server/api/AuditApi.ts"
 import * as Audit from "../../../../src/layers/command/encryption/Audit.ts"
 import * as AuditTable from "../../../../src/layers/command/encryption/AuditTable.ts"
 import { isClean, notesOf, reasonsOf } from "../../../../src/layers/procedures/EncryptionAudit.ts"

@@ -3,8 +3,8 @@
 import { join } from "node:path"
 import { assert, describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
-import type { EncryptionStatus } from "../../../../src/domain/api/AdminApi.ts"
 import type { KeyPurpose } from "../../../../src/domain/encryption/DataKey.ts"
+import type { EncryptionStatus } from "../../../../src/domain/server/api/AdminApi.ts"
 import * as Process from "../../../support/ProcessSealog.ts"
 import { servedNode } from "../../../support/ServedNode.ts"
 

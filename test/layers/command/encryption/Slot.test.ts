@@ -13,7 +13,7 @@ import type {
   MemberId,
   NodeName
 } from "../../../../src/domain/Ids.ts"
-import type { MemberStatus } from "../../../../src/services/administration/ClusterAdmin.ts"
+import type { MemberStatus } from "../../../../src/services/membership/ClusterAdmin.ts"
 import * as CommandInProcess from "../../../support/CommandInProcess.ts"
 import * as Process from "../../../support/ProcessSealog.ts"
 import type { Script } from "../../../support/ProcessStubServices.ts"

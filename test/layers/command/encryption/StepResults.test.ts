@@ -1,7 +1,7 @@
 /** SPEC §12, §18: each single step of an encryption changes the node as its command reports. */
 import { expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
-import type { EncryptionStatus } from "../../../../src/domain/api/AdminApi.ts"
+import type { EncryptionStatus } from "../../../../src/domain/server/api/AdminApi.ts"
 import * as Process from "../../../support/ProcessSealog.ts"
 import { servedNode } from "../../../support/ServedNode.ts"
 

@@ -1,6 +1,6 @@
 /** The status of encryption as an operator reads it. */
 import { expect, it } from "@effect/vitest"
-import type { EncryptionStatus, SurveyedNode } from "../../../../src/domain/api/AdminApi.ts"
+import type { EncryptionStatus, SurveyedNode } from "../../../../src/domain/server/api/AdminApi.ts"
 import * as EncryptionTables from "../../../../src/layers/command/encryption/Tables.ts"
 
 const status = (fields: object) =>
