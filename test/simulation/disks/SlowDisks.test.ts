@@ -4,7 +4,7 @@ import { expect, it, vi } from "vitest"
 import { Raft } from "../../../src/domain/replication/raft/Raft.ts"
 import { DataDirectoryFailure } from "../../../src/domain/storage/Errors.ts"
 import { NodeStatus, unreadyOf } from "../../../src/services/node/NodeStatus.ts"
-import { RaftEngine } from "../../../src/services/replication/RaftEngine.ts"
+import * as ClientChoice from "../../../src/services/server/ClientChoice.ts"
 import { StateStore } from "../../../src/services/storage/StateStore.ts"
 import { KvStore } from "../../../src/services/store/KvStore.ts"
 import { Leases } from "../../../src/services/store/Leases.ts"
@@ -103,8 +103,20 @@ const givesUpNewFiles = swapped(() => [
   }))
 ])
 
+/** Only reads stay. A node that also kept renewals would lose a lock, which can be noticed first. */
 const keepsReaders = swapped(() => [
-  swap(RaftEngine, (engine) => ({ ...engine, leftBehind: Effect.never }))
+  swap(KvStore, (store) => ({
+    ...store,
+    together: {
+      ...store.together!,
+      getAll: (keys, options) =>
+        Effect.provideService(
+          store.together!.getAll(keys, options),
+          ClientChoice.Current,
+          undefined
+        )
+    }
+  }))
 ])
 
 const confirmsStaleReads = swapped(() => [
