@@ -108,7 +108,7 @@ describe("loading the KEK from a shell command", () => {
   it.live("fails with KekUnavailable if the process has no descriptor left for the command", () =>
     Effect.gen(function* () {
       const from = (path: string) =>
-        JSON.stringify(new URL(`../../../src/${path}.ts`, import.meta.url))
+        JSON.stringify(new URL(`../../../../src/${path}.ts`, import.meta.url))
       const program = `
         import { openSync } from "node:fs"
         import * as Effect from "effect/Effect"
