@@ -211,10 +211,10 @@ describe("the npm package", () => {
     expect(Consumer.examplesIn(consumer).toSorted()).toEqual(Object.keys(Consumer.examples))
   })
 
-  it("documents the output of every program in docs/embed, except the program that needs several machines and the function that KvValuesChanges.test.ts runs", () => {
+  it("documents the output of every program in docs/embed, except the program that needs several machines, and the code that KvValuesChanges.test.ts and OwnProbe.test.ts run", () => {
     const { embed, printing } = manual
     expect(embed).toHaveLength(Manual.folder("embed").match(/^```ts/gm)!.length)
-    expect(printing).toHaveLength(embed.length - 2)
+    expect(printing).toHaveLength(embed.length - 3)
     expect(printing.filter(ManualSuite.isClient)).toHaveLength(5)
   })
 

@@ -1,8 +1,11 @@
 /** A program that embeds a node answers its readiness probe as `/readyz` does. */
+import { symlinkSync, writeFileSync } from "node:fs"
+import { join } from "node:path"
 import { describe, expect, expectTypeOf, it } from "@effect/vitest"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
+import * as HttpRouter from "effect/http/HttpRouter"
 import * as Layer from "effect/Layer"
 import * as Logger from "effect/Logger"
 import * as Scope from "effect/Scope"
@@ -17,6 +20,8 @@ import {
   Sealog
 } from "../../../src/index.ts"
 import { inTime, until } from "../../support/FrontedCluster.ts"
+import * as Manual from "../../support/Manual.ts"
+import { temporaryDirectory } from "../../support/ProcessSealog.ts"
 
 const provided = Layer.merge(KekProviderNone.layer, Logger.layer([]))
 const ready = { isReady: true, reason: "ok" }
@@ -82,3 +87,26 @@ describe("NodeStatus.readiness", () => {
     })
   )
 })
+
+it.effect("the route in the manual answers with the verdict and the reason", () =>
+  Effect.gen(function* () {
+    const root = join(import.meta.dirname, "../../..")
+    const folder = yield* temporaryDirectory
+    symlinkSync(join(root, "node_modules"), join(folder, "node_modules"))
+    const [, code] = /## A readiness probe.*?```ts\n(.*?)```/s.exec(Manual.page("embed/members"))!
+    const file = join(folder, "Probe.mts")
+    writeFileSync(file, code!.replace('"sealog"', JSON.stringify(join(root, "src/index.ts"))))
+    const { probe } = yield* Effect.promise(() => import(file))
+    const { dispose, handler } = HttpRouter.toWebHandler(probe, { disableLogger: true })
+    yield* Effect.addFinalizer(() => Effect.promise(dispose))
+    const answerTo = (isReady: boolean, reason: string) =>
+      Effect.promise(async () => {
+        const node = { read: (): never => expect.fail(), readiness: () => ({ isReady, reason }) }
+        const context = Context.make(NodeStatus, node)
+        const response = await handler(new Request("http://member/readyz"), context as never)
+        return [response.status, await response.text()]
+      })
+    expect(yield* answerTo(true, "ok")).toEqual([200, "ok"])
+    expect(yield* answerTo(false, "starting")).toEqual([503, "starting"])
+  })
+)
