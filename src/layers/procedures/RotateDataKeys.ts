@@ -7,8 +7,10 @@
  */
 import * as Effect from "effect/Effect"
 import type { KeyPurpose } from "../../domain/encryption/DataKey.ts"
+import { TooManyDeks } from "../../domain/encryption/Errors.ts"
 import * as FullRotation from "../../domain/encryption/FullRotation.ts"
 import type { KeyId, LogIndex } from "../../domain/Ids.ts"
+import * as Limits from "../../domain/Limits.ts"
 import * as ReadableError from "../../domain/ReadableError.ts"
 import * as Unfinished from "../../domain/replication/engine/Unfinished.ts"
 import type { EncryptionStatus } from "../../domain/server/api/AdminApi.ts"
@@ -69,12 +71,22 @@ export const check = Effect.fnUntraced(function* (client: Client, report: Proced
     ({ step }) => Unfinished.isOfEncryption(step)
   )
   if (missing !== undefined) return yield* new EncryptionUnfinished({ detail: missing.detail })
+  if (keyCountAtPeak(status) > Limits.dataKeysMax)
+    return yield* new TooManyDeks({ countMax: Limits.dataKeysMax })
   yield* Rewrite.requireUndamaged(client)
   // Members that have copied need no more room, which the rewrite takes into account.
   const isOrdered =
     FullRotation.isRunning(rotation) && (rewrite?.begunIndex ?? 0) > rotation!.begunIndex
   return { status, warnings: isOrdered ? [] : yield* Rewrite.check(client, status, report) }
 })
+
+/** Each active key that is old gets a successor before any key is deleted. */
+function keyCountAtPeak({ keys, rotation }: EncryptionStatus): number {
+  const old = FullRotation.isRunning(rotation)
+    ? FullRotation.oldKeysOf(keys, rotation!.begunIndex)
+    : keys
+  return keys.length + old.filter(({ isActive }) => isActive).length
+}
 
 /** `warn` gets the warning before the level rises. */
 export const run = Effect.fnUntraced(function* (

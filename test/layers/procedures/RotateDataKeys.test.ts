@@ -7,6 +7,7 @@ import * as Logger from "effect/Logger"
 import type * as Scope from "effect/Scope"
 import * as Stream from "effect/Stream"
 import type { LogIndex } from "../../../src/domain/Ids.ts"
+import * as Limits from "../../../src/domain/Limits.ts"
 import {
   EncryptionAdmin,
   type KekProvider,
@@ -23,6 +24,7 @@ import {
 import * as RenewKey from "../../../src/layers/procedures/RenewKey.ts"
 import * as Rewrite from "../../../src/layers/procedures/Rewrite.ts"
 import * as RotateDataKeys from "../../../src/layers/procedures/RotateDataKeys.ts"
+import { answering } from "../../support/Answering.ts"
 import { inTime } from "../../support/FrontedCluster.ts"
 import { kek } from "../../support/MemoryNode.ts"
 import { besideOlder, upgradedCluster, withClient } from "./UpgradedCluster.ts"
@@ -61,6 +63,16 @@ function dyingAfter(count: number, client: Client): Client {
     call: (tag, ...payload) =>
       changes.includes(tag) ? counted(client.call(tag, ...payload)) : client.call(tag, ...payload)
   }
+}
+
+/** Makes the cluster look as if it had room for only `freeCount` more data keys. */
+function withRoomFor(freeCount: number, client: Client): Client {
+  const padded = Effect.map(client.call("EncryptionStatus"), ({ keys, ...rest }) => {
+    const length = Limits.dataKeysMax - freeCount - keys.length
+    const unused = Array.from({ length }, () => ({ ...keys[0]!, isActive: false }))
+    return { ...rest, keys: [...keys, ...unused] }
+  })
+  return answering({ EncryptionStatus: padded }, client)
 }
 
 const test = (
@@ -143,6 +155,17 @@ test("a rotation ends if some old keys are gone already", function* () {
     const before = yield* status
     expect(yield* rotate).toMatchObject({ wasResumed: true, retiredKeyIds: [] })
     expect([idsOf(yield* status), yield* unfinished]).toEqual([idsOf(before), []])
+  }).pipe(Effect.provide(leader))
+})
+
+test("a rotation needs room only for the data keys that it has yet to create", function* () {
+  const { leader } = yield* upgradedCluster(true)
+  const checkWith = (freeCount: number) =>
+    withClient((client) => RotateDataKeys.check(withRoomFor(freeCount, client), ignore))
+  yield* Effect.gen(function* () {
+    expect((yield* checkWith(2)).status.rotation).toBeUndefined()
+    yield* stopBefore("rewrite")
+    expect((yield* checkWith(0)).status.keys).toHaveLength(Limits.dataKeysMax)
   }).pipe(Effect.provide(leader))
 })
 
@@ -295,6 +318,14 @@ describe("a rotation changes nothing", () => {
       expect([idsOf(after), after.rotation]).toEqual([idsOf(before), undefined])
     })
   }
+
+  test("if the limit of data keys leaves no room for both new keys", function* () {
+    const { leader, statuses } = yield* upgradedCluster(true)
+    const run = withClient((client) => RotateDataKeys.run(withRoomFor(1, client), ignore, ignore))
+    expect(yield* Effect.flip(Effect.provide(run, leader))).toMatchObject({ _tag: "TooManyDeks" })
+    expect(statuses().map(({ level }) => level)).toEqual([12, 12, 12])
+    expect(yield* Effect.provide(unfinished, leader)).toEqual([])
+  })
 
   test("below its level, even if a client asks for the record", function* () {
     const { leader } = yield* upgradedCluster(true)
