@@ -52,6 +52,10 @@ export class SocketWriter implements Socket.Writer {
     return this.waiting[0]?.since
   }
 
+  get waitingCount(): number {
+    return this.waiting.length
+  }
+
   /** Whether a frame would go straight to the socket. */
   get isFree(): boolean {
     return this.waiting.length === 0 && !this.socket.writableNeedDrain

@@ -184,6 +184,17 @@ function encodeResponse(id: number, exit: Exit.Exit<SuccessOf<Tag>, FailureOf<Ta
   }
 }
 
+/** No limit counts a refusal or a status. So the node stops reading while more responses than this wait. */
+const unsentCountMax = 1_024
+
+/** Waits for the queued responses if there are too many. The next read reports a closed connection. */
+const awaitBacklog = (writer: Socket.Writer): Effect.Effect<void> =>
+  Effect.suspend(() =>
+    writer instanceof SocketWriter && writer.waitingCount > unsentCountMax
+      ? Effect.ignore(writer.write(new Uint8Array()))
+      : Effect.void
+  )
+
 /**
  * Returns a function that adds the direct path to a socket, and runs `serveRpc` with the remaining messages.
  * The socket must deliver whole frames (`RequestReader`).
@@ -208,7 +219,10 @@ export const makeOnSocket = Effect.map(make, (open) =>
       const receive = connection.receiverWith(
         Context.add(yield* Effect.context<never>(), ClientChoice.Current, choice)
       )
-      return { pull: DirectReader.pullOf(pull, receive), upgrade }
+      return {
+        pull: DirectReader.pullOf(Effect.andThen(awaitBacklog(writer), pull), receive),
+        upgrade
+      }
     })
     const serving = serveRpc(Socket.make({ reader, writer: socket.writer }))
     return yield* serving.pipe(

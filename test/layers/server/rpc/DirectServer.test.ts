@@ -24,7 +24,7 @@ import type { Together } from "../../../../src/services/store/KvStore.ts"
 import * as DirectFrames from "../../../support/DirectFrames.ts"
 import * as Fibers from "../../../support/Fibers.ts"
 import * as Stub from "../../../support/ProcessStubServices.ts"
-import { servedNode } from "../../../support/ServedNode.ts"
+import { servedNode, servedNodeAt } from "../../../support/ServedNode.ts"
 import * as Sockets from "../../../support/Sockets.ts"
 import * as StubNode from "../../../support/StubNode.ts"
 import * as UnreadingClient from "../../../support/UnreadingClient.ts"
@@ -206,6 +206,33 @@ describe("a frame (a group of puts or gets) that is sent directly, without RPC",
         other.kill()
         yield* Sockets.until(() => depths.answerBytes() === 0)
       })
+  )
+
+  it.live("stays unread while many refusals wait for a client that does not read", () =>
+    Effect.gen(function* () {
+      const settings = { clientRequestsMax: 64, clientStallMillis: 1_000 }
+      const { endpoint, node } = yield* servedNodeAt({ settings })
+      const { counters, depths } = Context.get(node, Telemetry)
+      const { get, write } = yield* direct(endpoint)
+      yield* write(putOf("k", new Uint8Array(Limits.valueBytesMax)))
+      const { socket } = yield* UnreadingClient.connecting(endpoint)
+      let id = 0
+      const send = (key: string, count: number) => {
+        const keys = [Buffer.from(key)]
+        for (let at = 0; at < count; at++)
+          socket.write(DirectMessage.encode({ _tag: "Gets", id: ++id, keys, stale: true }))
+      }
+      send("k", 64)
+      yield* Sockets.until(() => depths.answerBytes() === 8 * Limits.mebibyte)
+      // The large responses must fill the socket first, or the refusals would fit into it.
+      yield* Sockets.turns(200)
+      send("k".repeat(Limits.keyBytesMax), 4_000)
+      // A node that reads this empty message ends the connection for it, and not for the stall.
+      socket.write(Buffer.of(0, 0))
+      yield* Sockets.until(() => depths.answerBytes() === 0)
+      expect(counters.clientHangUps.stalled).toBe(1)
+      expect(outcomesOf(yield* get("k"))).toEqual(["done"])
+    })
   )
 })
 
