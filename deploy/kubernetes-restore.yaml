@@ -27,7 +27,7 @@ spec:
     seccompProfile: { type: RuntimeDefault }
   containers:
     - name: sealog
-      image: sealog:2.0.0
+      image: sealog:3.0.0
       command: [sleep, infinity]
       env:
         - { name: SEALOG_KEK_FILE, value: /etc/sealog/kek }

@@ -64,7 +64,7 @@ spec:
         seccompProfile: { type: RuntimeDefault }
       containers:
         - name: sealog
-          image: sealog:2.0.0
+          image: sealog:3.0.0
           args: [serve]
           env:
             - name: SEALOG_NAME

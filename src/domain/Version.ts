@@ -1,4 +1,4 @@
 /**
  * The version of this software, equal to `version` in `package.json`. Proof: `test/domain/Version.test.ts`.
  */
-export const version = "2.0.0"
+export const version = "3.0.0"
