@@ -35,6 +35,11 @@ export class ElectionPatience {
     this.writeMillis = Math.max(this.writeMillis, this.recentMillis)
   }
 
+  /** Call this when the connection to the leader fails. No slow disk explains that. */
+  lostLeader(): void {
+    this.writeMillis = 0
+  }
+
   observe(term: Term, hasLeader: boolean): void {
     const isNew = term !== (this.term ?? term)
     this.term = term

@@ -140,6 +140,7 @@ export class Driver {
       case "Receive":
         return this.received.step(input.message)
       case "Unreachable":
+        if (input.peer === this.leadership.leader) this.patience.lostLeader()
         return this.parts.raft.reportUnreachable(input.peer)
       case "SnapshotEnded":
         return this.parts.raft.reportSnapshot(input.peer, input.outcome)

@@ -142,6 +142,23 @@ describe.each([1_200, 4_000])("with commits of %i ms", (millis) => {
   )
 })
 
+it.effect.each([1, 2, 3])(
+  "a follower's earlier stall does not delay the election once the leader's connections close: seed %i",
+  (seed) =>
+    Effect.gen(function* () {
+      const { at, cluster, crash, followers, leader, pass, slow } = yield* setUp(seed)
+      const from = cluster.memberId(leader)
+      slow([followers[0]], 5_000)
+      yield* inTime(at(leader, put))
+      yield* pass(5_100)
+      slow(founders, 0)
+      yield* crash(leader)
+      for (const to of followers.map((name) => cluster.memberId(name)))
+        cluster.network.stationAt({ from, to })!.receiver.unreachable(from)
+      yield* until(() => cluster.readyLeader() !== undefined, 4_500)
+    })
+)
+
 it.effect.each(["log", "state"])(
   "a follower that is steadily slow under its %s stays ready, and answers",
   (part) =>
