@@ -14,7 +14,9 @@ import { answerBytesMax } from "../../domain/Limits.ts"
 import * as Level from "../../domain/membership/level/Level.ts"
 import * as Weight from "../../domain/replication/engine/Weight.ts"
 import { RequestDied, sequenceReused } from "../../domain/server/api/Errors.ts"
+import * as FailureMeaning from "../../domain/server/api/FailureMeaning.ts"
 import * as KvFrame from "../../domain/server/api/KvFrame.ts"
+import * as Expiry from "../../domain/store/expiry/Expiry.ts"
 import * as Command from "../../domain/store/kv/Command.ts"
 import { TxnReadTooLarge } from "../../domain/store/kv/Errors.ts"
 import type { KvResult } from "../../domain/store/kv/Result.ts"
@@ -26,9 +28,11 @@ import { AppliedState } from "../../services/replication/AppliedState.ts"
 import { Sidecar } from "../../services/replication/Sidecar.ts"
 import { StateStore } from "../../services/storage/StateStore.ts"
 import { Coordinator, type RequestTraits } from "../../services/store/Coordinator.ts"
+import { KeyExpiry } from "../../services/store/KeyExpiry.ts"
 import { KvStore, type Together } from "../../services/store/KvStore.ts"
 import { Replica } from "../../services/store/Replica.ts"
 import * as WriteMethods from "../base/calls/WriteMethods.ts"
+import * as WriteDeadline from "../base/runtime/WriteDeadline.ts"
 import * as ConflictLifetime from "./ConflictLifetime.ts"
 import * as DeletePace from "./DeletePace.ts"
 import * as KvReads from "./KvReads.ts"
@@ -45,10 +49,18 @@ const make = Effect.gen(function* () {
   const { openSession } = yield* Replica
   const { reader } = yield* StateStore
   const propose = yield* makeWriteAll
+  const { clear } = yield* KeyExpiry
   const writeAll: Together["writeAll"] = (writes, _judge, withExpiry) =>
-    Effect.flatMap(propose(writes), (answers) =>
-      withExpiry ? ConflictLifetime.addTo(replica.view, writes, answers) : Effect.succeed(answers)
-    )
+    Effect.flatMap(propose(writes), (answers) => {
+      // A lone write holds up no other, so it waits here. Its retries would sleep, perhaps on a test clock.
+      if (writes.length === 1 && FailureMeaning.isOfExpiry(answers[0])) {
+        const deletion = WriteDeadline.limit(clear(Expiry.keysSeenBy(writes[0]!.command)))
+        return Effect.as(Effect.ignore(deletion), answers)
+      }
+      return withExpiry
+        ? ConflictLifetime.addTo(replica.view, writes, answers)
+        : Effect.succeed(answers)
+    })
   const { unlessRefused } = WriteMethods
 
   return KvStore.of({

@@ -5,6 +5,7 @@ import { join } from "node:path"
 import * as NodeServices from "@effect/platform-node/NodeServices"
 import { expect, it } from "@effect/vitest"
 import * as Clock from "effect/Clock"
+import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Logger from "effect/Logger"
@@ -311,4 +312,24 @@ it.effect.each([
       yield* TestClock.adjust(2 * hour)
       expect(yield* memory(disk)(firstCall)).toEqual(expected)
     })
+)
+
+it.effect("a write that meets an expired key needs no test time, however slow the disk is", () =>
+  Effect.gen(function* () {
+    const disk = new MemoryDisk()
+    const clock = yield* Clock.Clock
+    // As on a real disk, a write takes real time, and no test time.
+    const diskWait = Effect.promise(() => new Promise<void>((end) => setTimeout(end, 200)))
+    const sleep: Clock.Clock["sleep"] = (duration) =>
+      Duration.toMillis(duration) === disk.logWriteMillis / 2 ? diskWait : clock.sleep(duration)
+    yield* Effect.gen(function* () {
+      yield* Kv.put("token", "a", { ttl: "1 minute" })
+      disk.logWriteMillis = 0.5
+      yield* TestClock.adjust("63 seconds").pipe(Effect.provideService(Clock.Clock, clock))
+      expect(yield* Kv.delete("token")).toMatchObject({ deleted: false })
+    }).pipe(
+      memory(disk),
+      Effect.provideService(Clock.Clock, Object.assign(Object.create(clock), { sleep }))
+    )
+  })
 )
