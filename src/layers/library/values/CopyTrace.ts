@@ -51,7 +51,9 @@ export function begin(stored: Objects): (objects: Objects, twins: Objects | unde
     const copies = new Map<number, number>()
     const hasSameForm = objects.every(({ value }, at) => !value || twins[at]!.value)
     if (!hasSameForm) for (const index of maybeCopied) disputed.push(index)
-    const twinKeys = new Set(twins.map(leafKeyOf))
+    const leafKeys = objects.map(leafKeyOf)
+    // An object can have moved only to a place where the two runs differ.
+    const twinKeys = new Set(twins.map(leafKeyOf).filter((key, at) => key !== leafKeys[at]))
     for (const [at, object] of objects.entries()) {
       const twin = twins[at]!.value
       const origin = twin && (originals.get(twin) ?? marks.get(Reflect.get(twin, CopyMark.key)))
@@ -60,8 +62,7 @@ export function begin(stored: Objects): (objects: Objects, twins: Objects | unde
       const agrees = (name: string) =>
         twin[name] !== before[name] || isDeepStrictEqual(twin[name], object.value?.[name])
       // A time or a random number may differ between the runs, but a random order must not pass for that.
-      const hasMoved =
-        leafKeyOf(object) !== leafKeyOf(twins[at]!) && twinKeys.has(leafKeyOf(object))
+      const hasMoved = leafKeys[at] !== leafKeyOf(twins[at]!) && twinKeys.has(leafKeys[at]!)
       if (!hasMoved && Object.keys(twin).every(agrees)) copies.set(at, origin)
       else disputed.push(origin)
     }

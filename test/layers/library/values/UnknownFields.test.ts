@@ -712,6 +712,18 @@ for (const other of [b, { ...stored("a", 5), x: "b" }]) {
   )
 }
 
+{
+  // The clock ticks in the middle of the second run.
+  const times = [7, 7, 7, 8]
+  const at = (time: number) => ["a", "b"].map((x) => ({ at: time, x }))
+  check(
+    "equal elements keep their fields if a change gives them the time",
+    Schema.Array(Schema.Struct({ at: Schema.Int })),
+    [at(1), at(7)],
+    (items) => items.map((each) => ({ ...each, at: times.shift()! }))
+  )
+}
+
 describe("a random change stores what a program that knows every field would store", () => {
   const fields = { open: Schema.Array(Item), done: Schema.Array(Item) }
   const Board = Schema.Struct(fields)
