@@ -8,7 +8,7 @@ import * as session from "./session.js"
 
 /** @typedef {import("../UiActions.ts").ActionResult} ActionResult */
 /** @typedef {{ title: string, text: string, go: string, action: object, rehearse?: boolean }} Proposal */
-/** @typedef {Proposal & { checksRoom?: boolean, closesOnSuccess?: boolean, needsNoQuorum?: boolean }} Plan */
+/** @typedef {Proposal & { check?: string, closesOnSuccess?: boolean, needsNoQuorum?: boolean }} Plan */
 
 const dialog = /** @type {HTMLDialogElement} */ (at("dialog"))
 const start = /** @type {HTMLButtonElement} */ (at("dialog-go"))
@@ -55,12 +55,12 @@ const go = async (plan) => {
 const prepare = async (plan) => {
   start.disabled = true
   result.textContent = "Asking every node…"
-  const [rehearsal, room] = await Promise.all([
+  const [rehearsal, check] = await Promise.all([
     plan.rehearse === true ? ask({ _tag: "Rehearse" }) : undefined,
-    plan.checksRoom === true ? ask({ _tag: "CheckRoom" }) : undefined
+    plan.check === undefined ? undefined : ask({ _tag: plan.check })
   ])
   if (current !== plan) return
-  const texts = new Set([rehearsal, room].map((reply) => reply?.message ?? reply?.text))
+  const texts = new Set([rehearsal, check].map((reply) => reply?.message ?? reply?.text))
   result.replaceChildren(...withCode([...texts].filter(Boolean).join(". ")))
   const nodes = rehearsal?.nodes ?? []
   at("dialog-nodes").replaceChildren(
@@ -80,7 +80,7 @@ const propose = (plan) => {
   start.hidden = false
   start.disabled = false
   start.onclick = () => go(plan)
-  if (plan.rehearse === true || plan.checksRoom === true) prepare(plan)
+  if (plan.rehearse === true || plan.check !== undefined) prepare(plan)
   dialog.showModal()
 }
 
