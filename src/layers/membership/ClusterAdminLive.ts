@@ -82,11 +82,10 @@ const makeUntilRaised = Effect.gen(function* () {
   const { proposalTimeoutMillis } = yield* NodeConfig
   const raiseTo = yield* LevelUpgrade.make
   const limit = yield* LevelLimit
-  const raise = Effect.flatMap(LevelWanted, (wanted) => raiseTo(Math.min(wanted, limit)))
-  return Effect.retry(raise, {
-    while: ({ _tag }) => _tag === "CapabilityCheckFailed",
-    schedule: Schedule.upTo(Schedule.spaced(raisePauseMillis), { duration: proposalTimeoutMillis })
+  const schedule = Schedule.upTo(Schedule.spaced(raisePauseMillis), {
+    duration: proposalTimeoutMillis
   })
+  return Effect.flatMap(LevelWanted, (wanted) => raiseTo(Math.min(wanted, limit), schedule))
 })
 
 const makeMembers = Effect.fnUntraced(function* (facts: () => Administration.Facts) {

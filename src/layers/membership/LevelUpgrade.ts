@@ -7,6 +7,7 @@
  */
 
 import * as Effect from "effect/Effect"
+import * as Schedule from "effect/Schedule"
 import { CapabilityCheckFailed } from "../../domain/encryption/capability/Errors.ts"
 import { MembershipChangeInProgress } from "../../domain/membership/members/Errors.ts"
 import { CapabilityGate } from "../../services/encryption/CapabilityGate.ts"
@@ -27,7 +28,6 @@ export const make = Effect.gen(function* () {
   const turns = yield* AdminLock
 
   const raiseTo = Effect.fnUntraced(function* (turn: Turn, targetLevel: number) {
-    const initialLevel = applied.members.level
     const raiseOnce = Effect.gen(function* () {
       const term = yield* leadingTerm
       // Each log entry raises the level by one. Compute `level` before calling `gate.pins`, which waits for
@@ -42,32 +42,44 @@ export const make = Effect.gen(function* () {
       )
       return yield* coordinator.raiseLevel({ level, pins }, { term, keep: turn.keep })
     })
-    const raise = Effect.gen(function* () {
-      for (
-        let staleCount = 0;
-        staleCount < staleTimesMax && applied.members.level < targetLevel;
-      ) {
-        if ((yield* raiseOnce)._tag === "Stale") staleCount += 1
-      }
-      if (applied.members.level < targetLevel) return yield* new MembershipChangeInProgress()
-    })
-    yield* Effect.catch(raise, (failure) =>
-      applied.members.level === initialLevel || failure._tag === "CapabilityCheckFailed"
-        ? Effect.fail(failure)
-        : PartlyDone.after<never, Effect.Error<typeof raise>>(
-            `the level rose to ${applied.members.level}`,
-            Effect.fail(failure)
-          )
-    )
-    return { level: applied.members.level, wasAlreadyActive: initialLevel >= targetLevel }
+    for (let staleCount = 0; staleCount < staleTimesMax && applied.members.level < targetLevel; ) {
+      if ((yield* raiseOnce)._tag === "Stale") staleCount += 1
+    }
+    if (applied.members.level < targetLevel) return yield* new MembershipChangeInProgress()
   })
-  return (targetLevel: number) =>
-    Effect.andThen(
+
+  /** If a member fails the check, the operation releases the lock, and tries again on the schedule. */
+  return Effect.fnUntraced(function* (
+    targetLevel: number,
+    schedule: Schedule.Schedule<unknown> = Schedule.recurs(0)
+  ) {
+    /** The level in the first turn. A later attempt must not report that nothing was done. */
+    let initialLevel: number | undefined
+    const attempt = Effect.andThen(
       leadingTerm,
       Effect.acquireUseRelease(
         turns.take("membership"),
-        (turn) => raiseTo(turn, targetLevel),
+        (turn) => {
+          initialLevel ??= applied.members.level
+          return raiseTo(turn, targetLevel)
+        },
         ({ end }) => Effect.sync(end)
       )
     )
+    yield* Effect.retry(attempt, {
+      while: ({ _tag }) => _tag === "CapabilityCheckFailed",
+      schedule
+    }).pipe(
+      Effect.catch((failure) =>
+        applied.members.level === (initialLevel ?? applied.members.level) ||
+        failure._tag === "CapabilityCheckFailed"
+          ? Effect.fail(failure)
+          : PartlyDone.after<never, Effect.Error<typeof attempt>>(
+              `the level rose to ${applied.members.level}`,
+              Effect.fail(failure)
+            )
+      )
+    )
+    return { level: applied.members.level, wasAlreadyActive: initialLevel! >= targetLevel }
+  })
 })

@@ -4,6 +4,7 @@
 import { expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
+import * as Schedule from "effect/Schedule"
 import { CapabilityCheckFailed } from "../../../src/domain/encryption/capability/Errors.ts"
 import type { NodeName, Pin, Term } from "../../../src/domain/Ids.ts"
 import { MemberId } from "../../../src/domain/Ids.ts"
@@ -33,6 +34,7 @@ class Leader {
   members = Members.empty
   intake: Intake = { _tag: "Open", term }
   isAble = true
+  schedule = Schedule.recurs(0)
   /** Runs while the leader queries its members. */
   meanwhile = () => {}
   readonly outcomes: Array<LevelOutcome["_tag"]> = []
@@ -62,7 +64,9 @@ class Leader {
       }),
       Layer.provide(AdminLockLive.layer, NodeConfigLive.layer())
     )
-    return Effect.flatMap(LevelUpgrade.make, (raise) => raise(3)).pipe(Effect.provide(services))
+    return Effect.flatMap(LevelUpgrade.make, (raise) => raise(3, this.schedule)).pipe(
+      Effect.provide(services)
+    )
   }
 }
 
@@ -108,6 +112,22 @@ it.effect(
         cause: expect.stringContaining("rose to 2")
       })
     })
+)
+
+it.effect("an upgrade that waits for a member halfway never reports that nothing was done", () =>
+  Effect.gen(function* () {
+    const leader = new Leader()
+    leader.schedule = Schedule.recurs(1)
+    leader.meanwhile = () => {
+      leader.isAble = leader.members.level === 1
+      if (!leader.isAble)
+        leader.intake = { _tag: "Shut", reason: new LeaderNotReady({ awaits: "noop" }) }
+    }
+    expect(yield* Effect.flip(leader.raised)).toMatchObject({
+      _tag: "LeaderLost",
+      cause: expect.stringContaining("rose to 2")
+    })
+  })
 )
 
 it.effect(
