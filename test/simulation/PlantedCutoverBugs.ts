@@ -274,7 +274,8 @@ export const secondLine: Readonly<Record<string, Planted.Bug>> = {
           function (this: Leadership) {
             return this.isLeader
           } as Method
-      )
+      ),
+      PlantedPrograms.markerIsInherited
     ),
     seed: 2
   },

@@ -133,6 +133,13 @@ export const markerIsTruncated = narrow({
   ]
 })
 
+/** All nodes crash once a majority has the marker. Slow disks delay the no-op that commits it. */
+export const markerIsInherited = narrow({
+  keeps: [],
+  pace: () => ({ horizonMillis: 2_500, operatorMillis: 0, writeMillis: Array(7).fill(15) }),
+  adds: () => [{ atMillis: 0, step: "onMajority", fault: { kind: "crashOfAll", kept: 0 } }]
+})
+
 /**
  * Two successive leaders each crash with a different entry at the same index, on their own disk only. The
  * first then leads again, replicates its old entry to a majority and considers it committed. It crashes

@@ -7,6 +7,7 @@ import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Fiber from "effect/Fiber"
+import { ElectionPatience } from "../../src/domain/replication/engine/ElectionPatience.ts"
 import { RaftLogStore } from "../../src/services/storage/RaftLogStore.ts"
 import * as SmallNameNodes from "../support/SmallNameNodes.ts"
 import { Clients } from "./Clients.ts"
@@ -21,6 +22,7 @@ import { LockHolders } from "./LockHolders.ts"
 import { cellOf, Nemesis } from "./Nemesis.ts"
 import { Operators } from "./Operators.ts"
 import * as Planted from "./Planted.ts"
+import { patched } from "./PlantedServices.ts"
 import { type FaultKind, kinds, type Program } from "./Program.ts"
 import { checkEqualLogs, checkEqualStates, checkNoncesOfLogs } from "./ReplicasCheck.ts"
 import { checkSealedLog } from "./SealedLogCheck.ts"
@@ -120,11 +122,18 @@ export interface Report {
 /** Several times the length of a normal run. Members that exchange messages forever are a violation. */
 const stepsMax = 3_000_000
 
+/**
+ * Real nodes always use pre-vote. Without it, a member with a stale log can waste any number of terms, and
+ * each would then cost the pause for slow disks.
+ */
+const withoutTermPauses = patched(ElectionPatience, "observe", () => () => {})
+
 export function simulate(program: Program, planted: Planted.Planted = Planted.none): Report {
   const world = new World(program, planted)
   const { findings, sim, watch } = world
   const copies = new Copies(world)
   const restoreSizes = SmallNameNodes.use({ nodeBytesMax: 256, sweepCount: 2 })
+  const elections = program.pace.preVote ? Planted.none : withoutTermPauses
   const runAll = () => {
     sim.stepsMax = stepsMax
     const exit = attempt(world, copies, planted)
@@ -139,7 +148,7 @@ export function simulate(program: Program, planted: Planted.Planted = Planted.no
   }
   try {
     SplitBatches.during(program.seed, () =>
-      RequestsInOrder.during(findings, () => planted.during(runAll))
+      RequestsInOrder.during(findings, () => elections.during(() => planted.during(runAll)))
     )
   } finally {
     restoreSizes()
