@@ -5,9 +5,12 @@ import { tmpdir } from "node:os"
 import { join } from "node:path"
 import { expect, it } from "vitest"
 import * as HangGuard from "../../scripts/processes/HangGuard.ts"
+import * as Level from "../../src/domain/membership/level/Level.ts"
 import * as BuiltPrograms from "../support/BuiltPrograms.ts"
 
 const program = BuiltPrograms.pathOf("test/support/ProcessEmbedded.ts")
+/** The founding takes one entry for each level, and the leader's no-op follows. */
+const index = Level.newest + 2
 
 it("a program whose embedded node halts exits with 70 and names the entry, at every start", () => {
   const directory = mkdtempSync(join(tmpdir(), "sealog-embedded-halt-"))
@@ -19,7 +22,9 @@ it("a program whose embedded node halts exits with 70 and names the entry, at ev
       })
       expect(status, `${openings}: ${stdout}`).toBe(70)
       expect(stdout).toMatch(/event: 'Halted'/)
-      expect(stdout).toMatch(/entry 14 of term 2 in group 0 cannot be applied \(machineThrew\)/)
+      expect(stdout).toContain(
+        `entry ${index} of term 2 in group 0 cannot be applied (machineThrew)`
+      )
       expect(stdout).toMatch(/TypeError: not a function\s+at .*apply/)
       expect(stdout).toContain("released\n")
     }
