@@ -22,15 +22,14 @@ const cleared = "\r\u001b[K"
 const sealog = `${process.execPath} ${BuiltPrograms.pathOf("src/main.ts")}`
 
 /** A command on a terminal, while it works. */
-const onTerminal = (...given: ReadonlyArray<string>) =>
+const onTerminal = (...given: ReadonlyArray<string>) => lineOnTerminal([sealog, ...given].join(" "))
+
+const lineOnTerminal = (command: string) =>
   Effect.map(
     Effect.acquireRelease(
-      Effect.sync(() => {
-        const command = [sealog, ...given].join(" ")
-        return spawn("script", ["-qec", command, "/dev/null"], {
-          stdio: ["ignore", "pipe", "pipe"]
-        })
-      }),
+      Effect.sync(() =>
+        spawn("script", ["-qec", command, "/dev/null"], { stdio: ["ignore", "pipe", "pipe"] })
+      ),
       (child) => Effect.sync(() => child.kill("SIGTERM"))
     ),
     ({ stdout }) => {
@@ -135,14 +134,19 @@ it.live("a long import shows its progress only on a terminal", (context) =>
     context.skip(isMissing, missing)
     const { directory, nodeName } = yield* Process.fresh
     const node = yield* Process.serve({ directory, nodeName })
+    const gate = join(yield* Process.temporaryDirectory, "gate")
+    spawnSync("mkfifo", [gate])
+    const flags = `kv import --format jsonl --endpoint ${node.address}`
+    const pair = `echo '{"key":"a","value":"b"}'`
+    // This input ends once the progress was seen, however late the command starts.
+    const held = yield* lineOnTerminal(`(${pair}; cat ${gate}) | ${sealog} ${flags}`)
+    yield* held.shown(/MiB\/s/)
+    writeFileSync(gate, "")
+    assert.strictEqual(yield* held.left, "imported 1 pair, revision 1\r\n")
     /** Its input takes three seconds to come. */
-    const importing = (...flags: ReadonlyArray<string>) =>
-      `(echo '{"key":"a","value":"b"}'; sleep 3) | ${sealog} kv import --format jsonl --endpoint ${node.address} ${flags.join(" ")}`
+    const importing = (more = "") => `(${pair}; sleep 3) | ${sealog} ${flags} ${more}`
     const printed = (command: string) =>
       spawnSync("script", ["-qec", command, "/dev/null"], { encoding: "utf8" }).stdout
-    const shown = printed(importing())
-    assert.match(shown, /MiB\/s/)
-    assert.isTrue(shown.endsWith(`${cleared}imported 1 pair, revision 1\r\n`), shown)
     assert.match(printed(importing("--json")), /^\{"count":1,"revision":2\}\r\n$/)
     const piped = spawnSync("sh", ["-c", importing()], { encoding: "utf8" })
     assert.deepStrictEqual([piped.stdout, piped.stderr], ["imported 1 pair, revision 3\n", ""])
