@@ -55,7 +55,7 @@ const make = Effect.gen(function* () {
       // A lone write holds up no other, so it waits here. Its retries would sleep, perhaps on a test clock.
       if (writes.length === 1 && FailureMeaning.isOfExpiry(answers[0])) {
         const deletion = WriteDeadline.limit(clear(Expiry.keysSeenBy(writes[0]!.command)))
-        return Effect.as(Effect.ignore(deletion), answers)
+        return Effect.match(deletion, { onSuccess: () => answers, onFailure: (late) => [late] })
       }
       return withExpiry
         ? ConflictLifetime.addTo(replica.view, writes, answers)

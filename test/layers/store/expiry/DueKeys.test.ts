@@ -181,6 +181,18 @@ it.effect.each(["leader", "follower"])(
 )
 
 it.effect(
+  "a leader that is cut off does not ask for a repeat of a write that met an expired key",
+  () =>
+    Effect.gen(function* () {
+      const { cluster, leader, on } = yield* afterWeekend(["a"])
+      const { writeAll } = (yield* on(leader, KvStore)).together!
+      cluster.network.fate = () => []
+      const [answer] = yield* inTime(writeAll([writeOf({ _tag: "Delete", key: text("a") })]))
+      expect(Endpoints.isNodeFailure(answer as KvFrame.CallFailure)).toBe(true)
+    })
+)
+
+it.effect(
   "a purge waits only for the deletion of the keys that had already expired when it began",
   () =>
     Effect.gen(function* () {
