@@ -51,18 +51,29 @@ export function begin(stored: Objects): (objects: Objects, twins: Objects | unde
     const copies = new Map<number, number>()
     const hasSameForm = objects.every(({ value }, at) => !value || twins[at]!.value)
     if (!hasSameForm) for (const index of maybeCopied) disputed.push(index)
-    const leafKeys = objects.map(leafKeyOf)
-    // An object can have moved only to a place where the two runs differ.
-    const twinKeys = new Set(twins.map(leafKeyOf).filter((key, at) => key !== leafKeys[at]))
+    const origins = twins.map(
+      ({ value }) => value && (originals.get(value) ?? marks.get(Reflect.get(value, CopyMark.key)))
+    )
+    const sourceKeys = origins.map((origin) =>
+      origin === undefined ? undefined : leafKeyOf(stored[origin]!)
+    )
+    /** For each content in the second result, the contents that it was made from. */
+    const sources = new Map<string, Set<string | undefined>>()
+    for (const [at, key] of twins.map(leafKeyOf).entries())
+      sources.set(key, (sources.get(key) ?? new Set()).add(sourceKeys[at]))
     for (const [at, object] of objects.entries()) {
       const twin = twins[at]!.value
-      const origin = twin && (originals.get(twin) ?? marks.get(Reflect.get(twin, CopyMark.key)))
+      const origin = origins[at]
       if (origin === undefined || twin === undefined) continue
       const before = stored[origin]!.value!
       const agrees = (name: string) =>
         twin[name] !== before[name] || isDeepStrictEqual(twin[name], object.value?.[name])
       // A time or a random number may differ between the runs, but a random order must not pass for that.
-      const hasMoved = leafKeys[at] !== leafKeyOf(twins[at]!) && twinKeys.has(leafKeys[at]!)
+      const others = sources.get(leafKeyOf(object))
+      const hasMoved =
+        leafKeyOf(object) !== leafKeyOf(twins[at]!) &&
+        others !== undefined &&
+        (others.size > 1 || !others.has(sourceKeys[at]))
       if (!hasMoved && Object.keys(twin).every(agrees)) copies.set(at, origin)
       else disputed.push(origin)
     }

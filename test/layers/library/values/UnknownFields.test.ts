@@ -713,6 +713,17 @@ for (const other of [b, { ...stored("a", 5), x: "b" }]) {
 }
 
 {
+  let runCount = 0
+  refuses(
+    "a change that picks at random among elements, of which two are equal",
+    Schema.Array(Schema.Struct({ count: Schema.Int })),
+    [[1, 1, 5].map((count, x) => ({ count, x })), "$[1]"],
+    (items) =>
+      [items[0], items[1 + (runCount++ % 2)]].map((each) => ({ ...each, count: each.count + 1 }))
+  )
+}
+
+{
   // The clock ticks in the middle of the second run.
   const times = [7, 7, 7, 8]
   const at = (time: number) => ["a", "b"].map((x) => ({ at: time, x }))
