@@ -38,6 +38,15 @@ export interface LeftBehind {
   readonly leader: MemberId
 }
 
+/** One write of an arriving snapshot. */
+interface Staging {
+  readonly disk: Disk
+  leader: MemberId
+  millis: number
+  /** The part of that time in which a leader was at work. A silent one may wait for its own disk. */
+  heardMillis: number
+}
+
 /** The mutable state of one engine. It counts the timer's ticks, so a blocked thread is not a slow disk. */
 export class DiskWait {
   /** How long the latest write to the log took, to one tick. */
@@ -56,8 +65,10 @@ export class DiskWait {
   /** Set from the moment in which a round is left behind, until the next round. */
   private behind: LeftBehind | undefined = undefined
   /** The writes of arriving snapshots. They run beside the rounds. */
-  private readonly stagings = new Set<{ disk: Disk; leader: MemberId; millis: number }>()
+  private readonly stagings = new Set<Staging>()
   private stagingMillis = 0
+  /** The time since the latest message of a leader. */
+  private silentMillis = 0
 
   constructor(tickMillis: number) {
     this.tickMillis = tickMillis
@@ -72,7 +83,7 @@ export class DiskWait {
   get leftBehind(): LeftBehind | undefined {
     // A member that needs a snapshot is behind in any case. One of these waits can span four commits.
     for (const staging of this.stagings)
-      if (staging.millis > slowMillisMax + 3 * Math.max(this.writeMillis, this.stagingMillis))
+      if (staging.heardMillis > slowMillisMax + 3 * Math.max(this.writeMillis, this.stagingMillis))
         return staging
     return this.behind
   }
@@ -118,7 +129,7 @@ export class DiskWait {
 
   /** Call this before a write of `leader`'s snapshot. Call the result when that write has ended. */
   staging(leader: MemberId): () => void {
-    const staging = { disk: "state" as const, leader, millis: 0 }
+    const staging: Staging = { disk: "state", leader, millis: 0, heardMillis: 0 }
     this.stagings.add(staging)
     return () => {
       this.stagings.delete(staging)
@@ -137,8 +148,10 @@ export class DiskWait {
   tick(standing: () => Standing): Message | undefined {
     const { disk, news } = this
     this.news = undefined
+    this.silentMillis = news === undefined ? this.silentMillis + this.tickMillis : 0
     for (const staging of this.stagings) {
       staging.millis += this.tickMillis
+      if (this.silentMillis <= stalledMillis) staging.heardMillis += this.tickMillis
       staging.leader = news?.from ?? staging.leader
     }
     if (disk === undefined) {

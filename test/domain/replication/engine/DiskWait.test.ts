@@ -91,3 +91,12 @@ it("a member that waits under a snapshot names the present leader, not the snaps
   ended()
   expect(wait.leftBehind).toBeUndefined()
 })
+
+it("a member that waits under a snapshot is not left behind by a leader that is silent too", () => {
+  const wait = new DiskWait(100)
+  wait.staging(2)
+  for (let millis = 0; millis < 60_000; millis += 100) wait.tick(standing)
+  wait.heard(from(2, 5, 10))
+  wait.tick(standing)
+  expect([wait.leftBehind, wait.longest?.millis]).toEqual([undefined, 60_100])
+})
