@@ -16,7 +16,7 @@ import * as ProcessCluster from "../support/ProcessCluster.ts"
 import * as Process from "../support/ProcessSealog.ts"
 
 const released = await ReleasedPrograms.commandOf(ReleasedPrograms.previous)
-const noHistory = released === undefined ? "the history lacks the last release" : undefined
+const missingHistory = released === undefined ? "the history lacks the last release" : undefined
 
 /** `replace` starts one process from another release. `undefined` is this release. */
 const upgrade = Effect.fnUntraced(function* (
@@ -60,7 +60,7 @@ describe.each([
 ])("up, back, up, and `encryption $command`", ({ command, isPlaintext }) => {
   it.live("on three members", (context) =>
     Effect.gen(function* () {
-      context.skip(noHistory !== undefined, noHistory)
+      context.skip(released === undefined, "the history lacks the last release")
       const { all, kek } = yield* ProcessCluster.setUp(3)
       const plaintext = isPlaintext ? ["--begin-in-plaintext"] : []
       const flags = [...ProcessCluster.bootstrapFlags(all), ...kek, ...plaintext]
@@ -76,7 +76,7 @@ describe.each([
 
   it.live("on PostgreSQL", (context) =>
     Effect.gen(function* () {
-      const missing = noHistory ?? Postgres.missing
+      const missing = missingHistory ?? Postgres.missing
       context.skip(missing !== undefined, missing)
       const { addresses, holder, kek, path, standby } = yield* fresh
       const cache = (place: number) => ["--data-dir", path(`cache${place}`)]

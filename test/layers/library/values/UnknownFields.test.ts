@@ -717,7 +717,7 @@ for (const other of [b, { ...stored("a", 5), x: "b" }]) {
   refuses(
     "a change that picks at random among elements, of which two are equal",
     Schema.Array(Schema.Struct({ count: Schema.Int })),
-    [[1, 1, 5].map((count, x) => ({ count, x })), "$[1]"],
+    [[{ count: 1 }, { count: 1 }, { count: 5, x: "c" }], "$[2]"],
     (items) =>
       [items[0], items[1 + (runCount++ % 2)]].map((each) => ({ ...each, count: each.count + 1 }))
   )
