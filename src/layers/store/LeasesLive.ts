@@ -109,6 +109,7 @@ const make = Effect.gen(function* () {
     keepAlive: Effect.fnUntraced(function* (leaseId) {
       const term = yield* leading
       const calledAt = times.look(nowMillis())
+      times.hear(leaseId, calledAt)
       yield* WriteDeadline.limit(engine.readIndex)
       // Fail if this node lost leadership meanwhile, because the new leader runs its own timer for the lease.
       if ((yield* leading) !== term) return yield* new NotLeader({ leader: undefined })

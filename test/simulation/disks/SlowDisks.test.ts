@@ -42,6 +42,12 @@ it.for(Object.entries(rounds))("the cluster keeps its guarantees while %s", ([, 
   expect(simulate(1, round)).toBeUndefined()
 })
 
+it("a holder keeps its lock while a slow leader needs seconds to confirm each renewal", () => {
+  // With this seed, the followers keep the leader, and a renewal still waits half a TTL after the last.
+  const round: Round = { victims: "leader", task: "serve", fault: { syncMillis: 600 } }
+  expect(simulate(19, round)).toBeUndefined()
+})
+
 it("a seed repeats its run", () => {
   const runs = vi.spyOn(Sim.prototype, "runUnlessHalted")
   for (const seed of [1, 1, 2]) simulate(seed, rounds["a single node's disk hangs"])

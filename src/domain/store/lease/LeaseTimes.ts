@@ -163,6 +163,18 @@ export class LeaseTimes {
   }
 
   /**
+   * Notes that a renewal has arrived, so the holder is not silent. A record of the lease's time would make
+   * that renewal wait for two writes, which a slow disk can stretch beyond the TTL.
+   */
+  hear(leaseId: LeaseId, atMillis: number): void {
+    const timer = this.timers.get(leaseId)
+    if (timer === undefined) return
+    const recordAtMillis = atMillis + silenceMillis.afterRenewal(timer.ttlMillis)
+    if (recordAtMillis > timer.recordAtMillis)
+      this.timers.set(leaseId, { ...timer, recordAtMillis })
+  }
+
+  /**
    * Renews the lease for its full TTL, starting at `fromMillis`, which must come from {@link look}. If the
    * log might still hold a remaining time for this lease, returns false and does not renew. The caller must
    * then clear that recorded time before it confirms the renewal to the holder. Otherwise a new leader would

@@ -103,6 +103,16 @@ it("the leader records the remaining time of a lease that is not renewed, and ac
   expect(unheard.keep({ ...lease, remainingMillis: 1_500 }, 0), "before it was read").toBe(false)
 })
 
+it("a renewal that waits for its confirmation delays the record, but not the lease's end", () => {
+  const times = running()
+  times.hear(leaseId, times.look(50_500))
+  times.look(51_000)
+  times.look(51_999)
+  expect(times.record(10)).toEqual([])
+  times.look(52_000)
+  expect(times.record(10)).toEqual([{ leaseId, remainingMillis: 1_000 }])
+})
+
 it("a lease is not shortened by a renewal that arrives out of order", () => {
   const times = running()
   const earlier = times.look(50_500)
