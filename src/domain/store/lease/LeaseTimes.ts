@@ -18,6 +18,8 @@ interface Timer {
   readonly untilMillis: number
   /** The time of the holder's last renewal, or else the time at which this node first saw the lease. */
   readonly silentFromMillis: number
+  /** The time at which the latest renewal arrived. It may still be waiting for its confirmation. */
+  readonly heardAtMillis?: number
   /** The time at which the leader should next write the lease's remaining time to the log. */
   readonly recordAtMillis: number
   /**
@@ -170,8 +172,11 @@ export class LeaseTimes {
     const timer = this.timers.get(leaseId)
     if (timer === undefined) return
     const recordAtMillis = atMillis + silenceMillis.afterRenewal(timer.ttlMillis)
-    if (recordAtMillis > timer.recordAtMillis)
-      this.timers.set(leaseId, { ...timer, recordAtMillis })
+    this.timers.set(leaseId, {
+      ...timer,
+      heardAtMillis: atMillis,
+      recordAtMillis: Math.max(recordAtMillis, timer.recordAtMillis)
+    })
   }
 
   /**
@@ -189,11 +194,13 @@ export class LeaseTimes {
     const untilMillis = fromMillis + ttlMillis
     if (untilMillis < (timer?.untilMillis ?? 0)) return true
     if (timer === undefined) this.count(leaseId, 1)
+    const heardAtMillis = Math.max(fromMillis, timer?.heardAtMillis ?? 0)
     this.timers.set(leaseId, {
       ttlMillis,
       untilMillis,
       silentFromMillis: fromMillis,
-      recordAtMillis: fromMillis + silenceMillis.afterRenewal(ttlMillis),
+      heardAtMillis,
+      recordAtMillis: heardAtMillis + silenceMillis.afterRenewal(ttlMillis),
       isRecorded: false
     })
     return true

@@ -113,6 +113,19 @@ it("a renewal that waits for its confirmation delays the record, but not the lea
   expect(times.record(10)).toEqual([{ leaseId, remainingMillis: 1_000 }])
 })
 
+it("the confirmation of a renewal does not undo the delay of a later one that still waits", () => {
+  const times = running()
+  const earlier = times.look(50_500)
+  times.hear(leaseId, earlier)
+  times.hear(leaseId, times.look(51_000))
+  expect(times.keep(lease, earlier)).toBe(true)
+  times.look(52_000)
+  times.look(52_499)
+  expect(times.record(10)).toEqual([])
+  times.look(52_500)
+  expect(times.record(10)).toEqual([{ leaseId, remainingMillis: 1_000 }])
+})
+
 it("a lease is not shortened by a renewal that arrives out of order", () => {
   const times = running()
   const earlier = times.look(50_500)
