@@ -146,7 +146,7 @@ export const all: Readonly<Record<string, Planted.Bug>> = {
   learnsCommittedOfAnyTerm: {
     ...inCore("learnsCommittedOfAnyTerm"),
     program: PlantedPrograms.tailCampaigns,
-    seed: 84
+    seed: 1
   },
   ...PlantedCutoverBugs.all,
   ...PlantedGateBugs.all,

@@ -171,26 +171,18 @@ export const leadersFallWithTails = narrow({
 })
 
 /**
- * A leader crashes with an entry on its disk, and another entry is committed at that index. The old leader
- * then restarts and campaigns while the new leader is partitioned away.
+ * Leaders are partitioned away with uncommitted entries, and their successors commit others at those indexes.
+ * An old leader returns as a candidate, and its log still reaches beyond the commit index of a voter.
  */
 export const tailCampaigns = narrow({
   keeps: [],
-  pace: (numbers) => ({
-    horizonMillis: 2_500,
-    preVote: false,
-    writeMillis: writeMillis(numbers, 4)
-  }),
+  pace: () => ({ horizonMillis: 1_500, preVote: true, writeMillis: Array(7).fill(10) }),
   adds: (numbers) =>
-    [100, 900, 1_700].flatMap((atMillis) => {
-      const back = 100 + numbers.below(200)
-      const fall = { kind: "leadersFall", count: 1, pauseMillis: 0, at: "write", back } as const
-      const cut = { kind: "partition", node: 0, millis: 200 + numbers.below(200) } as const
-      return [
-        { atMillis, fault: fall },
-        { atMillis: atMillis + back + numbers.below(60), fault: cut }
-      ]
-    })
+    every(100, 1_500, numbers, () => ({
+      kind: "partition",
+      node: 0,
+      millis: 150 + numbers.below(100)
+    }))
 })
 
 /** Leaders are partitioned away soon after their election, with proposals pending. */
